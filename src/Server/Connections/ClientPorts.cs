@@ -11,8 +11,8 @@ internal static class ClientPorts
     public const int ResponseBufferBytes = 64 * 1024;
 
     /// <summary>
-    /// Counts the connections of a port against <c>Limits:MaxConnections</c> and in the activity, and runs them on the
-    /// scheduler.
+    /// Counts the connections of a port against <c>Limits:MaxConnections</c> and in the statistics, and runs them on
+    /// the scheduler.
     /// </summary>
     /// <param name="listen">The port.</param>
     /// <param name="refusal">The bytes that a client gets at the limit.</param>
@@ -21,9 +21,9 @@ internal static class ClientPorts
         IServiceProvider services = listen.ApplicationServices;
         ConnectionLimit limit = services.GetRequiredService<ConnectionLimit>();
         HttpScheduler scheduler = services.GetRequiredService<HttpScheduler>();
-        RequestStats activity = services.GetRequiredService<RequestStats>();
+        RequestStats stats = services.GetRequiredService<RequestStats>();
         listen.Use(next => connection => limit.ServeAsync(connection, next, refusal));
-        listen.Use(next => connection => activity.ServeAsync(connection, next));
+        listen.Use(next => connection => stats.ServeAsync(connection, next));
         listen.Use(next => connection => scheduler.ServeAsync(connection, next));
     }
 }

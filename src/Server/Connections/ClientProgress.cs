@@ -6,23 +6,23 @@ using Microsoft.AspNetCore.Connections;
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// Follows how a client reads responses and sends bodies. An HTTP/1.1 connection has one as a feature, and so has each
-/// request of HTTP/2. Aborts it if the client reads nothing for <see cref="ReadTimeout"/>. Otherwise the client could
-/// hold its memory forever.
+/// Tracks whether a client reads its responses and sends its request bodies. Each HTTP/1.1 connection and each HTTP/2
+/// request has one instance as a feature. If the client reads nothing for <see cref="ReadTimeout"/>, the connection or
+/// request is aborted. Otherwise the client could hold its memory forever.
 /// </summary>
 /// <param name="time">The clock.</param>
 /// <param name="abort">Aborts the connection or the HTTP/2 request.</param>
 internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAbortedException> abort)
 {
     /// <summary>
-    /// How long a client may read nothing while its buffers are full: those of the system, and
-    /// <see cref="ClientPorts.ResponseBufferBytes"/>.
+    /// The maximum time for which a client may read nothing. It begins when the socket's buffers and
+    /// <see cref="ClientPorts.ResponseBufferBytes"/> are full.
     /// </summary>
     public static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(60);
 
     /// <summary>
-    /// How long a client may stall at <c>Limits:MaxConnections</c>: read nothing, or be late with its body at
-    /// <see cref="MemoryLimiter.MinBytesPerSecond"/>.
+    /// The time after which a client counts as stalled, if it reads nothing or its body lags behind
+    /// <see cref="MemoryLimiter.MinBytesPerSecond"/>. At <c>Limits:MaxConnections</c>, a new client can replace it.
     /// </summary>
     public static readonly TimeSpan ContendedStallTimeout = TimeSpan.FromSeconds(2);
 
@@ -32,11 +32,15 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
     private long _bodyDueSince = NotWaiting; // timestamp; written by the reader of the body
 
     /// <summary>The timestamp since which the client has stalled; null if it makes progress.</summary>
-    public long? StalledSince =>
-        Math.Min(Volatile.Read(ref _unreadSince), Volatile.Read(ref _bodyDueSince)) is var since and not NotWaiting
-        && time.GetElapsedTime(since) >= ContendedStallTimeout
-            ? since
-            : null;
+    public long? StalledSince
+    {
+        get
+        {
+            long since = Math.Min(Volatile.Read(ref _unreadSince), Volatile.Read(ref _bodyDueSince));
+            bool isStalled = since != NotWaiting && time.GetElapsedTime(since) >= ContendedStallTimeout;
+            return isStalled ? since : null;
+        }
+    }
 
     /// <summary>Waits until the client has read enough for more to be sent.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -45,7 +49,7 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
         Volatile.Write(ref _unreadSince, time.GetTimestamp());
         ITimer timeout = StartReadTimer();
 
-        // Waits for a running callback. Otherwise it could abort the next request.
+        // DisposeAsync waits for a running timer callback. Otherwise that callback could abort the next request.
         await using (timeout.ConfigureAwait(false))
         {
             FlushResult flushed = await flush.ConfigureAwait(false);
@@ -68,23 +72,24 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
     {
         if (_bodyDueSince != NotWaiting)
         {
-            long paid = bytes * time.TimestampFrequency / MemoryLimiter.MinBytesPerSecond;
-            Volatile.Write(ref _bodyDueSince, Math.Min(_bodyDueSince + paid, time.GetTimestamp()));
+            // The time that these bytes may take at the minimum rate.
+            long allowedTicks = bytes * time.TimestampFrequency / MemoryLimiter.MinBytesPerSecond;
+            Volatile.Write(ref _bodyDueSince, Math.Min(_bodyDueSince + allowedTicks, time.GetTimestamp()));
         }
     }
 
     /// <summary>Ends the wait for the body.</summary>
     public void EndBody() => Volatile.Write(ref _bodyDueSince, NotWaiting);
 
-    /// <summary>Aborts after <see cref="ReadTimeout"/>, unless the timer is disposed before.</summary>
+    /// <summary>Starts a timer that aborts after <see cref="ReadTimeout"/>, unless it is disposed first.</summary>
     public ITimer StartReadTimer() =>
         time.CreateTimer(
-            static progress => ((ClientProgress)progress!).AbortSlow(),
+            static progress => ((ClientProgress)progress!).AbortSlowClient(),
             this,
             ReadTimeout,
             Timeout.InfiniteTimeSpan
         );
 
-    private void AbortSlow() =>
+    private void AbortSlowClient() =>
         abort(new ConnectionAbortedException($"the client has read nothing for {ReadTimeout.TotalSeconds} s"));
 }

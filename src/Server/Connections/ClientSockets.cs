@@ -14,11 +14,13 @@ internal static class ClientSockets
     private const int IntervalSeconds = 10;
     private const int Probes = 3;
 
-    // The system sends no probes while sent bytes are not acknowledged, and Linux would repeat these for 15 minutes.
-    private const int TcpUserTimeout = 18; // the option of Linux, see tcp(7)
+    // Keepalive sends no probes while data is unacknowledged. Without this timeout, Linux would retransmit that data
+    // for 15 minutes.
+    private const int TcpUserTimeout = 18; // TCP_USER_TIMEOUT, see tcp(7)
     private const int UserTimeoutMilliseconds = (IdleSeconds + (Probes * IntervalSeconds)) * 1000;
 
-    // Linux would take megabytes for a slow client, and report its progress only after a third of them.
+    // Without this limit, Linux would buffer megabytes for a slow client. The server would see no progress until the
+    // client had read a third of them.
     private const int TcpNotSentLowWater = 25; // TCP_NOTSENT_LOWAT
     private const int MaxUnsentBytes = 256 * 1024;
 

@@ -15,8 +15,8 @@ namespace Diststore.Server.Connections;
 internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogger logger) : IDisposable
 {
     /// <summary>
-    /// How long clients can read their last responses when the host stops. The node needs the remaining time to hand
-    /// over its role.
+    /// The time that clients get to read their last responses when the host stops. The node needs the remaining time to
+    /// hand over its role.
     /// </summary>
     public static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(10);
 
@@ -27,9 +27,11 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
     private readonly RefusalLimit _refusedConnections = new(time, LogPeriod);
     private readonly RefusalLimit _refusedSubscribers = new(time, LogPeriod);
     private int _subscribers; // guarded by _lock
-    private ITimer? _stop;
+    private ITimer? _stopTimer;
 
-    /// <summary>The limit for Redis clients that subscribe or track keys, together with watchers of changes.</summary>
+    /// <summary>
+    /// The maximum number of subscribers: Redis clients that subscribe or track keys, and HTTP watchers.
+    /// </summary>
     public int MaxSubscribers { get; } = Math.Max(1, max / 2);
 
     /// <summary>The number of open connections.</summary>
@@ -70,7 +72,7 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
 
     /// <summary>Closes all connections after <see cref="StopTimeout"/>. Called once when the host stops.</summary>
     public void OnStopping() =>
-        _stop = time.CreateTimer(
+        _stopTimer = time.CreateTimer(
             static limit => ((ConnectionLimit)limit!).AbortAll(),
             this,
             StopTimeout,
@@ -78,7 +80,7 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
         );
 
     /// <inheritdoc/>
-    public void Dispose() => _stop?.Dispose();
+    public void Dispose() => _stopTimer?.Dispose();
 
     /// <summary>Counts a subscriber until <see cref="RemoveSubscriber"/>. Returns false at the limit.</summary>
     public bool TryAddSubscriber()
@@ -100,7 +102,7 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
         return false;
     }
 
-    /// <summary>Ends <see cref="TryAddSubscriber"/>.</summary>
+    /// <summary>Removes a subscriber that <see cref="TryAddSubscriber"/> has counted.</summary>
     public void RemoveSubscriber()
     {
         lock (_lock)
@@ -113,13 +115,13 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve, byte[]? refusal = null)
     {
         var tracked = new TrackedConnection(connection, time);
-        if (!TryEnter(tracked, out TrackedConnection? closed))
+        if (!TryAdd(tracked, out TrackedConnection? replaced))
         {
             await RefuseAsync(connection, refusal);
             return;
         }
 
-        closed?.Connection.Abort(
+        replaced?.Connection.Abort(
             new ConnectionAbortedException("replaced by a new connection, because Limits:MaxConnections is reached")
         );
         connection.Features.Set(tracked);
@@ -155,32 +157,29 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
         }
     }
 
-    private bool TryEnter(TrackedConnection connection, out TrackedConnection? closed)
+    private bool TryAdd(TrackedConnection connection, out TrackedConnection? replaced)
     {
-        closed = null;
+        replaced = null;
         lock (_lock)
         {
-            // The scan takes some microseconds, and only at the limit.
-            while (_open.Count >= max && closed is null)
+            while (_open.Count >= max && replaced is null)
             {
-                TrackedConnection? idle = null;
-                foreach (TrackedConnection candidate in _open)
-                {
-                    idle = candidate.GoesBefore(idle) ? candidate : idle;
-                }
-
-                if (idle is null)
+                TrackedConnection? candidate = FindConnectionToClose();
+                if (candidate is null)
                 {
                     return false;
                 }
 
-                // Choose again if the connection has received a request meanwhile.
-                closed = idle.TryClose() ? idle : null;
+                // If the candidate has received a request meanwhile, this fails and the loop chooses again.
+                if (candidate.TryClose())
+                {
+                    replaced = candidate;
+                }
             }
 
-            if (closed is not null)
+            if (replaced is not null)
             {
-                Remove(closed);
+                Remove(replaced);
             }
 
             connection.Index = _open.Count;
@@ -189,17 +188,37 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
         }
     }
 
-    private void AbortAll() =>
-        Array.ForEach(Open, static connection =>
-            connection.Connection.Abort(new ConnectionAbortedException("the server is stopping"))
-        );
+    // Returns null if all connections must stay open. The scan takes some microseconds, and runs only at the limit.
+    private TrackedConnection? FindConnectionToClose()
+    {
+        TrackedConnection? best = null;
+        foreach (TrackedConnection candidate in _open)
+        {
+            if (candidate.ShouldCloseBefore(best))
+            {
+                best = candidate;
+            }
+        }
 
+        return best;
+    }
+
+    private void AbortAll()
+    {
+        foreach (TrackedConnection tracked in Open)
+        {
+            tracked.Connection.Abort(new ConnectionAbortedException("the server is stopping"));
+        }
+    }
+
+    // Moves the last connection into the gap, so that no other index changes.
     private void Remove(TrackedConnection connection)
     {
         if (connection.Index >= 0)
         {
-            _open[connection.Index] = _open[^1];
-            _open[connection.Index].Index = connection.Index;
+            TrackedConnection last = _open[^1];
+            last.Index = connection.Index;
+            _open[connection.Index] = last;
             _open.RemoveAt(_open.Count - 1);
             connection.Index = -1;
         }

@@ -2,7 +2,7 @@ using Diststore.Core.Model.Monitoring;
 
 namespace Diststore.Server.Connections;
 
-/// <summary>The numbers of requests of one connection. Thread-safe, because HTTP/2 serves several at once.</summary>
+/// <summary>The request counters of one connection. Thread-safe, because HTTP/2 serves several at once.</summary>
 internal sealed class ConnectionStats
 {
     private long _reads;
@@ -37,13 +37,14 @@ internal sealed class ConnectionStats
     {
         long reads = Volatile.Read(ref _reads);
         var counts = new RequestCounts(
-            reads,
-            reads - Volatile.Read(ref _forwarded),
-            Volatile.Read(ref _writes),
-            Volatile.Read(ref _errors),
-            Volatile.Read(ref _bytes)
+            Reads: reads,
+            Hits: reads - Volatile.Read(ref _forwarded),
+            Writes: Volatile.Read(ref _writes),
+            Errors: Volatile.Read(ref _errors),
+            Bytes: Volatile.Read(ref _bytes)
         );
-        RequestCounts added = counts.Plus(_collected.Times(-1));
+        RequestCounts negatedEarlierCounts = _collected.Times(-1);
+        RequestCounts added = counts.Plus(negatedEarlierCounts);
         _collected = counts;
         return added;
     }

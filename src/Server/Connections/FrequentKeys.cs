@@ -5,10 +5,10 @@ namespace Diststore.Server.Connections;
 /// <summary>
 /// Finds the keys with the most reads in limited memory, with the algorithm Space-Saving (Metwally, Agrawal and
 /// El Abbadi, "Efficient Computation of Frequent and Top-k Elements in Data Streams", ICDT 2005). At the limit a new
-/// item replaces the rarest one and takes over its rank, but not its counts. So the counts are never too high. Not
+/// item replaces the rarest one and takes over its weight, but not its reads. So the reads are never too high. Not
 /// thread-safe.
 /// </summary>
-/// <param name="capacity">The maximum number of items. Any item with a larger part than 1/capacity is found.</param>
+/// <param name="capacity">The maximum number of items. A key with more than 1/capacity of all reads is found.</param>
 internal sealed class FrequentKeys(int capacity)
 {
     // Items that have decayed below this weight are dropped.
@@ -23,26 +23,26 @@ internal sealed class FrequentKeys(int capacity)
     /// <summary>Counts reads of a key.</summary>
     public void Add(string key, double reads)
     {
-        if (_indexes.TryGetValue(key, out int known))
+        if (_indexes.TryGetValue(key, out int index))
         {
-            ref Item item = ref CollectionsMarshal.AsSpan(_items)[known];
+            ref Item item = ref CollectionsMarshal.AsSpan(_items)[index];
             item = item with { Weight = item.Weight + reads, Reads = item.Reads + reads };
         }
         else if (_items.Count < capacity)
         {
             _indexes.Add(key, _items.Count);
-            _items.Add(new Item(key, reads, reads));
+            _items.Add(new Item(key, Weight: reads, Reads: reads));
         }
         else
         {
             int rarest = FindRarest();
             _indexes.Remove(_items[rarest].Key);
             _indexes.Add(key, rarest);
-            _items[rarest] = new Item(key, _items[rarest].Weight + reads, reads);
+            _items[rarest] = new Item(key, Weight: _items[rarest].Weight + reads, Reads: reads);
         }
     }
 
-    /// <summary>Multiplies all frequencies and counts. Drops the items that were not seen for long.</summary>
+    /// <summary>Multiplies all weights and reads by a factor. Drops the keys that were not read for long.</summary>
     public void Decay(double factor)
     {
         for (int i = _items.Count - 1; i >= 0; i--)
@@ -75,12 +75,18 @@ internal sealed class FrequentKeys(int capacity)
         int rarest = 0;
         for (int i = 1; i < items.Length; i++)
         {
-            rarest = items[i].Weight < items[rarest].Weight ? i : rarest;
+            if (items[i].Weight < items[rarest].Weight)
+            {
+                rarest = i;
+            }
         }
 
         return rarest;
     }
 
-    /// <summary>A key with its frequency, which can be too high, and with its reads since it was added.</summary>
+    /// <summary>A tracked key.</summary>
+    /// <param name="Key">The key.</param>
+    /// <param name="Weight">Its estimated reads. They include the weight of the key that it has replaced.</param>
+    /// <param name="Reads">Its reads since it was added.</param>
     internal readonly record struct Item(string Key, double Weight, double Reads);
 }

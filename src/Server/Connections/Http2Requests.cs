@@ -21,7 +21,7 @@ internal sealed class Http2Requests(HttpScheduler scheduler, TimeProvider time)
     /// </summary>
     public const int BufferedBytes = 4 * 1024;
 
-    private readonly HashSet<ClientProgress> _running = []; // also the lock
+    private readonly HashSet<ClientProgress> _running = []; // guarded by a lock on itself
 
     /// <summary>The timestamp since which all requests have stalled; null if one makes progress.</summary>
     public long? StalledSince
@@ -38,7 +38,10 @@ internal sealed class Http2Requests(HttpScheduler scheduler, TimeProvider time)
                         return null;
                     }
 
-                    since = Math.Max(since ?? stalled, stalled);
+                    if (since is null || stalled > since)
+                    {
+                        since = stalled;
+                    }
                 }
 
                 return since;

@@ -14,26 +14,27 @@ namespace Diststore.Server.Connections;
 /// </summary>
 internal sealed class HttpScheduler : IThreadPoolWorkItem
 {
-    // A worker runs this many work items, some hundred microseconds, before it returns to the pool's queue.
+    // A worker returns to the pool's queue after this many work items. They take some hundred microseconds.
     private const int ItemsPerRun = 16;
 
     // Shorter responses are sent at once, without the queue.
-    private const int QueuedSendBytes = 16 * 1024;
+    private const int MinQueuedSendBytes = 16 * 1024;
 
     [ThreadStatic]
     private static bool _isWorker;
 
     private readonly ConcurrentQueue<Action> _work = new();
     private readonly int _maxWorkers;
-    private readonly QueueSlot _slot;
-    private readonly QueueSlot _end; // always queues
+    private readonly SchedulerAwaitable _runOrEnqueue;
+    private readonly SchedulerAwaitable _alwaysEnqueue;
     private int _workers; // running or in the pool's queue; interlocked
 
     /// <summary>Creates a scheduler. By default it leaves one processor to other work.</summary>
     public HttpScheduler(int? maxWorkers = null)
     {
         _maxWorkers = maxWorkers ?? Math.Max(1, Environment.ProcessorCount - 1);
-        (_slot, _end) = (new QueueSlot(Add), new QueueSlot(Enqueue));
+        _runOrEnqueue = new SchedulerAwaitable(Add);
+        _alwaysEnqueue = new SchedulerAwaitable(Enqueue);
     }
 
     /// <summary>Serves a connection whose work runs on this scheduler.</summary>
@@ -63,10 +64,10 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
     public PipeWriter Schedule(PipeWriter writer, ClientProgress? client) => new QueuedWriter(writer, this, client);
 
     /// <summary>Returns an awaitable that continues on this scheduler.</summary>
-    public QueueSlot SwitchTo() => _slot;
+    public SchedulerAwaitable SwitchTo() => _runOrEnqueue;
 
-    /// <summary>Returns an awaitable that continues on this scheduler, after the work that waits.</summary>
-    public QueueSlot GiveWay() => _end;
+    /// <summary>Returns an awaitable that continues on this scheduler, behind all queued work.</summary>
+    public SchedulerAwaitable Yield() => _alwaysEnqueue;
 
     /// <summary>
     /// Queues a work item. If this queue and that of the pool are empty, the item runs on the calling thread. That is
@@ -101,20 +102,20 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
         AddWorker();
     }
 
-    // Calls can be nested if there are several workers.
+    // A work item can call Add, which may run another item on this thread. So the flag is restored, not cleared.
     private static void Run(Action work)
     {
-        bool before = _isWorker;
+        bool wasWorker = _isWorker;
         _isWorker = true;
         work();
-        _isWorker = before;
+        _isWorker = wasWorker;
     }
 
     private void EndRun()
     {
         Interlocked.Decrement(ref _workers);
 
-        // Work may have been queued since the last check, while this worker was counted.
+        // An item that was queued while this worker was still counted may have started no worker.
         if (!_work.IsEmpty)
         {
             AddWorker();
@@ -148,105 +149,116 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
 
     private sealed record QueuedPipe(PipeReader Input, PipeWriter Output) : IDuplexPipe;
 
-    // Continues reads on the scheduler. A connection that always has data gives way after some reads.
-    private sealed class QueuedReader(PipeReader bytes, HttpScheduler queue) : PipeReader
+    // Continues reads on the scheduler. A connection that always has data yields after some reads.
+    private sealed class QueuedReader(PipeReader inner, HttpScheduler scheduler) : PipeReader
     {
         private int _syncReads; // consecutive reads without a wait
 
         public override ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
         {
-            ValueTask<ReadResult> read = bytes.ReadAsync(cancellationToken);
+            ValueTask<ReadResult> read = inner.ReadAsync(cancellationToken);
             if (!read.IsCompleted)
             {
                 _syncReads = 0;
-                return QueueAsync(read, queue._slot);
+                return ContinueOnSchedulerAsync(read, scheduler._runOrEnqueue);
             }
 
-            if (++_syncReads < ItemsPerRun)
+            _syncReads++;
+            if (_syncReads < ItemsPerRun)
             {
                 return read;
             }
 
             _syncReads = 0;
-            return QueueAsync(read, queue._end);
+            return ContinueOnSchedulerAsync(read, scheduler._alwaysEnqueue);
         }
 
-        public override bool TryRead(out ReadResult result) => bytes.TryRead(out result);
+        public override bool TryRead(out ReadResult result) => inner.TryRead(out result);
 
-        public override void AdvanceTo(SequencePosition consumed) => bytes.AdvanceTo(consumed);
+        public override void AdvanceTo(SequencePosition consumed) => inner.AdvanceTo(consumed);
 
         public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) =>
-            bytes.AdvanceTo(consumed, examined);
+            inner.AdvanceTo(consumed, examined);
 
-        public override void CancelPendingRead() => bytes.CancelPendingRead();
+        public override void CancelPendingRead() => inner.CancelPendingRead();
 
-        public override void Complete(Exception? exception = null) => bytes.Complete(exception);
+        public override void Complete(Exception? exception = null) => inner.Complete(exception);
 
-        public override ValueTask CompleteAsync(Exception? exception = null) => bytes.CompleteAsync(exception);
+        public override ValueTask CompleteAsync(Exception? exception = null) => inner.CompleteAsync(exception);
 
         [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-        private static async ValueTask<ReadResult> QueueAsync(ValueTask<ReadResult> read, QueueSlot slot)
+        private static async ValueTask<ReadResult> ContinueOnSchedulerAsync(
+            ValueTask<ReadResult> read,
+            SchedulerAwaitable continueOn
+        )
         {
             ReadResult result = await read.ConfigureAwait(false);
-            await slot;
+            await continueOn;
             return result;
         }
     }
 
     // Continues flushes on the scheduler. The transport sends on the thread that flushes, which can take long.
-    private sealed class QueuedWriter(PipeWriter bytes, HttpScheduler queue, ClientProgress? client) : PipeWriter
+    private sealed class QueuedWriter(PipeWriter inner, HttpScheduler scheduler, ClientProgress? client) : PipeWriter
     {
-        public override bool CanGetUnflushedBytes => bytes.CanGetUnflushedBytes;
+        public override bool CanGetUnflushedBytes => inner.CanGetUnflushedBytes;
 
-        public override long UnflushedBytes => bytes.UnflushedBytes;
+        public override long UnflushedBytes => inner.UnflushedBytes;
 
-        public override void Advance(int count) => bytes.Advance(count);
+        public override void Advance(int count) => inner.Advance(count);
 
-        public override Memory<byte> GetMemory(int sizeHint = 0) => bytes.GetMemory(sizeHint);
+        public override Memory<byte> GetMemory(int sizeHint = 0) => inner.GetMemory(sizeHint);
 
-        public override Span<byte> GetSpan(int sizeHint = 0) => bytes.GetSpan(sizeHint);
+        public override Span<byte> GetSpan(int sizeHint = 0) => inner.GetSpan(sizeHint);
 
-        public override void CancelPendingFlush() => bytes.CancelPendingFlush();
+        public override void CancelPendingFlush() => inner.CancelPendingFlush();
 
-        public override void Complete(Exception? exception = null) => bytes.Complete(exception);
+        public override void Complete(Exception? exception = null) => inner.Complete(exception);
 
-        public override ValueTask CompleteAsync(Exception? exception = null) => bytes.CompleteAsync(exception);
+        public override ValueTask CompleteAsync(Exception? exception = null) => inner.CompleteAsync(exception);
 
         public override ValueTask<FlushResult> FlushAsync(CancellationToken cancellationToken = default)
         {
-            if (bytes.UnflushedBytes >= QueuedSendBytes && !_isWorker)
+            if (inner.UnflushedBytes >= MinQueuedSendBytes && !_isWorker)
             {
-                return QueueAsync(cancellationToken);
+                return FlushOnSchedulerAsync(cancellationToken);
             }
 
-            ValueTask<FlushResult> flush = bytes.FlushAsync(cancellationToken);
-            return flush.IsCompleted ? flush : QueueAsync(flush);
+            ValueTask<FlushResult> flush = inner.FlushAsync(cancellationToken);
+            return flush.IsCompleted ? flush : ContinueOnSchedulerAsync(flush);
         }
 
         [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-        private async ValueTask<FlushResult> QueueAsync(CancellationToken cancellationToken)
+        private async ValueTask<FlushResult> FlushOnSchedulerAsync(CancellationToken cancellationToken)
         {
-            await queue._slot;
+            await scheduler._runOrEnqueue;
             return await FlushAsync(cancellationToken).ConfigureAwait(false);
         }
 
         [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-        private async ValueTask<FlushResult> QueueAsync(ValueTask<FlushResult> flush)
+        private async ValueTask<FlushResult> ContinueOnSchedulerAsync(ValueTask<FlushResult> flush)
         {
-            FlushResult result = client is null
-                ? await flush.ConfigureAwait(false)
-                : await client.WaitForReaderAsync(flush).ConfigureAwait(false);
-            await queue._slot;
+            FlushResult result;
+            if (client is null)
+            {
+                result = await flush.ConfigureAwait(false);
+            }
+            else
+            {
+                result = await client.WaitForReaderAsync(flush).ConfigureAwait(false);
+            }
+
+            await scheduler._runOrEnqueue;
             return result;
         }
     }
 
     /// <summary>An awaitable that continues on the scheduler.</summary>
-    internal sealed class QueueSlot(Action<Action> add) : ICriticalNotifyCompletion
+    internal sealed class SchedulerAwaitable(Action<Action> add) : ICriticalNotifyCompletion
     {
         public bool IsCompleted => false;
 
-        public QueueSlot GetAwaiter() => this;
+        public SchedulerAwaitable GetAwaiter() => this;
 
         public void OnCompleted(Action continuation) => add(continuation);
 

@@ -7,15 +7,15 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// Counts the requests of this process: all of them by connection, without a lock, and a sample in more detail. Once a
-/// second, a request collects the counts of all connections. Thread-safe.
+/// Computes the request statistics of this process. Each connection counts its own requests without a lock, and these
+/// counts are collected once a second. Latencies and hot keys come from a sample of the requests. Thread-safe.
 /// </summary>
 internal sealed class RequestStats : IRequestStats
 {
     /// <summary>The number of keys that are tracked. Beyond it, the one with the fewest reads is dropped.</summary>
     public const int MaxKeys = 1024;
 
-    private const double HighPercentile = 0.99;
+    private const double LatencyPercentile = 0.99;
 
     private readonly ConnectionLimit _connections;
     private readonly ServerOptions _options;
@@ -26,10 +26,10 @@ internal sealed class RequestStats : IRequestStats
     private readonly FrequentKeys _keys = new(MaxKeys);
     private readonly LatencyHistogram _readLatencies = new();
     private readonly LatencyHistogram _writeLatencies = new();
-    private readonly SampleRate _readRate = new();
-    private readonly SampleRate _writeRate = new();
+    private readonly SampleRate _readSampler = new();
+    private readonly SampleRate _writeSampler = new();
 
-    // Only names of valid tokens.
+    // Has only the names of valid tokens, so a client cannot make it grow.
     private readonly Dictionary<string, long> _writesByToken = new(StringComparer.Ordinal);
     private RequestCounts _total;
     private double _keyReads;
@@ -40,15 +40,18 @@ internal sealed class RequestStats : IRequestStats
     /// <param name="time">The clock.</param>
     public RequestStats(ConnectionLimit connections, ServerOptions options, TimeProvider time)
     {
-        (_connections, _options, _time, _collectedAt) = (connections, options, time, time.GetTimestamp());
+        _connections = connections;
+        _options = options;
+        _time = time;
+        _collectedAt = time.GetTimestamp();
     }
 
     /// <summary>Serves a connection. Counts its bytes, and collects its counts when it ends.</summary>
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
     {
-        ConnectionStats activity = connection.Features.GetRequiredFeature<TrackedConnection>().Activity;
+        ConnectionStats stats = connection.Features.GetRequiredFeature<TrackedConnection>().Activity;
         IDuplexPipe transport = connection.Transport;
-        connection.Transport = new CountedTransport(transport, activity);
+        connection.Transport = new CountedTransport(transport, stats);
         try
         {
             await serve(connection);
@@ -58,17 +61,17 @@ internal sealed class RequestStats : IRequestStats
             connection.Transport = transport;
             lock (_lock)
             {
-                Collect(activity, weight: 1);
+                Collect(stats, weight: 1);
             }
         }
     }
 
-    /// <summary>Counts the further requests of a connection for a token; null for none.</summary>
+    /// <summary>Attributes the next requests of a connection to a token, or to no token if it is null.</summary>
     public void SetToken(ConnectionStats connection, string? token)
     {
         if (!ReferenceEquals(connection.Token, token))
         {
-            // A proxy can use one connection for several clients. Requests that still run count for the next one.
+            // A proxy can use one connection for several clients. Requests that still run count for the new token.
             lock (_lock)
             {
                 Collect(connection, weight: 1);
@@ -107,9 +110,11 @@ internal sealed class RequestStats : IRequestStats
             OnKeys(connection, keys);
         }
 
-        if (NextWeight(isWrite) is > 0 and var weight)
+        int weight = NextWeight(isWrite);
+        if (weight > 0)
         {
-            Record(isWrite, !isWrite && keys is [var key] ? key : null, weight, _time.GetElapsedTime(startedAt));
+            string? readKey = !isWrite && keys.Length == 1 ? keys[0] : null;
+            Record(isWrite, readKey, weight, _time.GetElapsedTime(startedAt));
         }
     }
 
@@ -118,9 +123,11 @@ internal sealed class RequestStats : IRequestStats
     /// </summary>
     public void OnEnded(TrackedConnection connection)
     {
-        if (connection.LastEndedAt - Volatile.Read(ref _collectedAt) >= _time.TimestampFrequency)
+        long ticksSinceCollection = connection.LastEndedAt - Volatile.Read(ref _collectedAt);
+        long ticksPerSecond = _time.TimestampFrequency;
+        if (ticksSinceCollection >= ticksPerSecond)
         {
-            TryAdvance();
+            TryCollectAll();
         }
     }
 
@@ -130,11 +137,12 @@ internal sealed class RequestStats : IRequestStats
         connection.AddReads(keys.Length - 1);
         foreach (string key in keys)
         {
-            if (_readRate.Next() is > 0 and var weight)
+            int weight = _readSampler.Next();
+            if (weight > 0)
             {
                 lock (_lock)
                 {
-                    _readRate.OnSample();
+                    _readSampler.OnSample();
                     AddKey(key, weight);
                 }
             }
@@ -142,9 +150,9 @@ internal sealed class RequestStats : IRequestStats
     }
 
     /// <summary>
-    /// Returns the number of requests for which this one stands in the sample; 0 if it is not sampled.
+    /// Decides whether to sample a request. Returns the number of requests that the sample represents, or 0 to skip it.
     /// </summary>
-    public int NextWeight(bool isWrite) => (isWrite ? _writeRate : _readRate).Next();
+    public int NextWeight(bool isWrite) => SamplerOf(isWrite).Next();
 
     /// <inheritdoc/>
     public ProcessStats Read(bool withKeys)
@@ -152,18 +160,18 @@ internal sealed class RequestStats : IRequestStats
         int open = _connections.Count;
         lock (_lock)
         {
-            Advance();
+            CollectAll();
 
-            // A read that is repeated after a wait for memory can be forwarded twice.
             RequestCounts rates = _total.Times(1 / _window.Seconds);
+
+            // A read that is repeated after a wait for memory can be forwarded twice. That could make the hits
+            // negative.
+            rates = rates with { Hits = Math.Max(0, rates.Hits) };
             return new ProcessStats(
                 _options.Name,
-                rates with
-                {
-                    Hits = Math.Max(0, rates.Hits),
-                },
-                _readLatencies.Percentile(HighPercentile),
-                _writeLatencies.Percentile(HighPercentile),
+                rates,
+                _readLatencies.Percentile(LatencyPercentile),
+                _writeLatencies.Percentile(LatencyPercentile),
                 open,
                 _keyReads / _keyWindow.Seconds,
                 withKeys ? TopKeys() : []
@@ -176,8 +184,9 @@ internal sealed class RequestStats : IRequestStats
     {
         lock (_lock)
         {
-            (isWrite ? _writeRate : _readRate).OnSample();
-            (isWrite ? _writeLatencies : _readLatencies).Add(latency, weight);
+            SamplerOf(isWrite).OnSample();
+            LatencyHistogram latencies = isWrite ? _writeLatencies : _readLatencies;
+            latencies.Add(latency, weight);
             if (key is not null)
             {
                 AddKey(key, weight);
@@ -190,10 +199,12 @@ internal sealed class RequestStats : IRequestStats
     {
         lock (_lock)
         {
-            Advance();
+            CollectAll();
             return [.. _writesByToken];
         }
     }
+
+    private SampleRate SamplerOf(bool isWrite) => isWrite ? _writeSampler : _readSampler;
 
     private void AddKey(string key, int weight)
     {
@@ -201,14 +212,14 @@ internal sealed class RequestStats : IRequestStats
         _keys.Add(key, weight);
     }
 
-    // Other requests do not wait. One that comes too late repeats this, which does no harm.
-    private void TryAdvance()
+    // Does nothing if the lock is taken, so no request waits here. Two collections in a row do no harm.
+    private void TryCollectAll()
     {
         if (_lock.TryEnter())
         {
             try
             {
-                Advance();
+                CollectAll();
             }
             finally
             {
@@ -217,8 +228,9 @@ internal sealed class RequestStats : IRequestStats
         }
     }
 
-    // Takes about a millisecond for 10,000 connections.
-    private void Advance()
+    // Decays the old statistics by the elapsed time, and adds the new counts of all connections. Takes about a
+    // millisecond for 10,000 connections.
+    private void CollectAll()
     {
         long now = _time.GetTimestamp();
         double elapsed = _time.GetElapsedTime(_collectedAt, now).TotalSeconds;
@@ -235,8 +247,8 @@ internal sealed class RequestStats : IRequestStats
             Collect(connection.Activity, _window.Recent);
         }
 
-        _readRate.Adapt(_total.Reads / _window.Seconds);
-        _writeRate.Adapt(_total.Writes / _window.Seconds);
+        _readSampler.Adapt(_total.Reads / _window.Seconds);
+        _writeSampler.Adapt(_total.Writes / _window.Seconds);
     }
 
     private void Collect(ConnectionStats connection, double weight)
@@ -253,14 +265,22 @@ internal sealed class RequestStats : IRequestStats
 
     private KeyStats[] TopKeys()
     {
+        IEnumerable<FrequentKeys.Item> hottest = _keys
+            .Items.OrderByDescending(static item => item.Reads)
+            .Take(ProcessStats.MaxKeys);
+        var top = new List<KeyStats>();
         int characters = 0;
-        return
-        [
-            .. _keys
-                .Items.OrderByDescending(static key => key.Reads)
-                .Take(ProcessStats.MaxKeys)
-                .TakeWhile(key => (characters += key.Key.Length) <= ProcessStats.MaxKeyCharacters)
-                .Select(key => new KeyStats(key.Key, key.Reads / _keyWindow.Seconds)),
-        ];
+        foreach (FrequentKeys.Item item in hottest)
+        {
+            characters += item.Key.Length;
+            if (characters > ProcessStats.MaxKeyCharacters)
+            {
+                break;
+            }
+
+            top.Add(new KeyStats(item.Key, item.Reads / _keyWindow.Seconds));
+        }
+
+        return [.. top];
     }
 }

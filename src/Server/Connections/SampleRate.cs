@@ -9,20 +9,24 @@ internal sealed class SampleRate
     /// <summary>With fewer requests per second, all of them are in the sample.</summary>
     public const int MaxPerSecond = 1000;
 
-    private int _taken;
-    private int _interval = 1; // one of so many requests is selected
+    private int _samples;
+    private int _interval = 1; // on average, one request in this many is sampled
 
-    /// <summary>Returns for how many requests the next one stands; 0 if it is not in the sample.</summary>
+    /// <summary>Returns the number of requests that the next one represents, or 0 if it is not sampled.</summary>
     public int Next()
     {
         int interval = Volatile.Read(ref _interval);
-        return interval == 1 || Random.Shared.Next(interval) == 0 ? interval : 0;
+        bool isSampled = interval == 1 || Random.Shared.Next(interval) == 0;
+        return isSampled ? interval : 0;
     }
 
-    /// <summary>Counts a sample. A sudden load makes them rarer at once.</summary>
+    /// <summary>
+    /// Counts a sample. Under a sudden load, this halves the sampling rate before the next adaptation.
+    /// </summary>
     public void OnSample()
     {
-        if (++_taken % MaxPerSecond == 0)
+        _samples++;
+        if (_samples % MaxPerSecond == 0)
         {
             Volatile.Write(ref _interval, _interval * 2);
         }
@@ -31,7 +35,7 @@ internal sealed class SampleRate
     /// <summary>Adapts to a number of requests per second. Called about once a second.</summary>
     public void Adapt(double perSecond)
     {
-        _taken = 0;
+        _samples = 0;
         Volatile.Write(ref _interval, Math.Max(1, (int)(perSecond / MaxPerSecond)));
     }
 }

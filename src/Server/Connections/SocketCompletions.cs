@@ -1,18 +1,21 @@
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// Runs socket completions inline instead of on the thread pool, where a read of a local value costs a quarter more
+/// Runs socket completions inline instead of on the thread pool. There, a read of a local value takes 25 % more
 /// processor time. Inline code must not block, because it would delay other connections.
 /// </summary>
 public static class SocketCompletions
 {
     // Read by System.Net.Sockets when it is first used.
-    private const string Name = "DOTNET_SYSTEM_NET_SOCKETS_INLINE_COMPLETIONS";
+    private const string VariableName = "DOTNET_SYSTEM_NET_SOCKETS_INLINE_COMPLETIONS";
 
     /// <summary>
     /// Applies to the whole process. Call it before the first socket is created. An existing value of the environment
     /// variable is kept.
     /// </summary>
-    public static void RunInline() =>
-        Environment.SetEnvironmentVariable(Name, Environment.GetEnvironmentVariable(Name) ?? "1");
+    public static void RunInline()
+    {
+        string value = Environment.GetEnvironmentVariable(VariableName) ?? "1";
+        Environment.SetEnvironmentVariable(VariableName, value);
+    }
 }

@@ -2,7 +2,7 @@ using Microsoft.AspNetCore.Connections;
 
 namespace Diststore.Server.Connections;
 
-/// <summary>The state of one open connection; a feature of it. Thread-safe.</summary>
+/// <summary>The state of one open connection, stored in its features. Thread-safe.</summary>
 internal sealed class TrackedConnection(ConnectionContext connection, TimeProvider time)
 {
     private const int Closed = -1;
@@ -13,16 +13,16 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
 
     public ConnectionContext Connection => connection;
 
-    /// <summary>The numbers of its requests.</summary>
+    /// <summary>The request counters of the connection.</summary>
     public ConnectionStats Activity { get; } = new();
 
     /// <summary>The timestamp at which the last request ended.</summary>
     public long LastEndedAt => Volatile.Read(ref _idleSince);
 
-    /// <summary>The index in the limit's list, or -1. Guarded by the limit's lock.</summary>
+    /// <summary>The index in the list of <see cref="ConnectionLimit"/>, or -1. Guarded by its lock.</summary>
     public int Index { get; set; } = -1;
 
-    /// <summary>How the client reads and sends on the connection.</summary>
+    /// <summary>Tracks whether the client reads its responses and sends its bodies.</summary>
     public ClientProgress Progress { get; } = new(time, connection.Abort);
 
     /// <summary>The requests of an HTTP/2 connection; null for HTTP/1.1. Set before the first request.</summary>
@@ -31,7 +31,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     /// <summary>The timestamp at which the connection became idle; null if it is busy.</summary>
     public long? IdleSince => Volatile.Read(ref _running) == 0 ? Volatile.Read(ref _idleSince) : StalledSince;
 
-    /// <summary>Whether the connection has sent a valid token, or needs none.</summary>
+    /// <summary>True if the client has sent a valid token, or needs none.</summary>
     public bool IsKnown
     {
         get => Volatile.Read(ref _isKnown);
@@ -43,21 +43,44 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
 
     private long? StalledSince => Progress.StalledSince ?? Http2?.StalledSince;
 
-    /// <summary>Whether to close this connection rather than the other one.</summary>
-    public bool GoesBefore(TrackedConnection? other) =>
-        ClosableSince is { } since
-        && (other is null || (IsKnown == other.IsKnown ? since < other.ClosableSince : !IsKnown));
+    /// <summary>True if this connection can be closed, and is a better choice than the other one.</summary>
+    public bool ShouldCloseBefore(TrackedConnection? other)
+    {
+        if (ClosableSince is not { } since)
+        {
+            return false;
+        }
+
+        if (other is null)
+        {
+            return true;
+        }
+
+        // A connection without a valid token is closed first.
+        if (IsKnown != other.IsKnown)
+        {
+            return !IsKnown;
+        }
+
+        return since < other.ClosableSince;
+    }
 
     /// <summary>Begins a request. Returns false if the connection is being closed.</summary>
     public bool TryBegin()
     {
-        int expected = 0; // always right for HTTP/1.1
+        // HTTP/1.1 runs one request at a time, so its first attempt succeeds.
+        int expected = 0;
         while (true)
         {
             int running = Interlocked.CompareExchange(ref _running, expected + 1, expected);
-            if (running == expected || running == Closed)
+            if (running == Closed)
             {
-                return running != Closed;
+                return false;
+            }
+
+            if (running == expected)
+            {
+                return true;
             }
 
             expected = running;
@@ -71,15 +94,23 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
         Interlocked.Decrement(ref _running);
     }
 
-    /// <summary>Rejects further requests. Returns false if the connection must stay open.</summary>
-    public bool TryClose() =>
-        Interlocked.CompareExchange(ref _running, Closed, 0) == 0 || !IsKnown || StalledSince is not null;
+    /// <summary>
+    /// Returns true if the connection may be closed. If it has no request, it accepts none from now on.
+    /// </summary>
+    public bool TryClose()
+    {
+        bool hadNoRequest = Interlocked.CompareExchange(ref _running, Closed, 0) == 0;
+        return hadNoRequest || !IsKnown || StalledSince is not null;
+    }
 
-    /// <summary>Closes the connection when the client has read the last response. Kestrel would wait forever.</summary>
+    /// <summary>
+    /// Closes the connection when the client has read the last response, or after a timeout. Kestrel has no such
+    /// timeout, and would wait forever.
+    /// </summary>
     public async Task CloseAsync()
     {
         var closed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using CancellationTokenRegistration closes = connection.ConnectionClosed.UnsafeRegister(
+        await using CancellationTokenRegistration onClosed = connection.ConnectionClosed.UnsafeRegister(
             static closed => ((TaskCompletionSource)closed!).SetResult(),
             closed
         );

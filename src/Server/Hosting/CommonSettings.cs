@@ -10,6 +10,7 @@ using Diststore.Server.Http;
 using Diststore.Server.Redis;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Sections;
+using Diststore.Server.Settings.Values;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
@@ -67,10 +68,10 @@ public abstract record CommonSettings
     /// <summary>The address of <c>Node:Address</c>.</summary>
     public IPAddress Address => IPAddress.Parse(Node.Address);
 
-    /// <summary>Whether the ports inside the cluster require a key.</summary>
+    /// <summary>True if the ports inside the cluster require a key.</summary>
     public bool HasClusterKey => Security.ClusterKey is not null;
 
-    /// <summary>Whether the HTTP API requires a token.</summary>
+    /// <summary>True if the HTTP API requires a token.</summary>
     public bool HasTokens => Security.Tokens is not null || TokensFile is not null;
 
     /// <summary>The URL of the HTTP API, without TLS if possible.</summary>
@@ -80,28 +81,45 @@ public abstract record CommonSettings
             : $"https://{new IPEndPoint(Address, Https.Port)}";
 
     /// <summary>
-    /// The address of the Redis protocol. Programs on the internet look for open ports of Redis, so others need a
-    /// token.
+    /// The address of the Redis ports. Without tokens it is a loopback address, because attackers scan the internet for
+    /// open Redis ports.
     /// </summary>
     public IPAddress RedisAddress => HasTokens || IPAddress.IsLoopback(Address) ? Address : IPAddress.Loopback;
 
     /// <summary>The ports of the Redis protocol that are set, with the names of their settings.</summary>
-    public IEnumerable<(string Name, int Port)> RedisPorts =>
-        new[] { ("Redis:Port", Redis.Port), ("Redis:CopiesPort", Redis.CopiesPort) }.Where(static one =>
-            one.Item2 != 0
-        );
+    public IEnumerable<(string Name, int Port)> RedisPorts
+    {
+        get
+        {
+            (string Name, int Port)[] settings = [("Redis:Port", Redis.Port), ("Redis:CopiesPort", Redis.CopiesPort)];
+            return settings.Where(static setting => setting.Port != 0);
+        }
+    }
 
-    /// <summary>The same for the lines that a program prints when it starts.</summary>
-    public string RedisPortsText =>
-        (Redis.Port == 0 ? "" : $"  Redis {RedisAddress}:{Redis.Port}")
-        + (Redis.CopiesPort == 0 ? "" : $"  Redis copies {RedisAddress}:{Redis.CopiesPort}");
+    /// <summary>The Redis ports as a text for the banner that a program prints when it starts.</summary>
+    public string RedisPortsText
+    {
+        get
+        {
+            string port = Redis.Port == 0 ? "" : $"  Redis {RedisAddress}:{Redis.Port}";
+            string copiesPort = Redis.CopiesPort == 0 ? "" : $"  Redis copies {RedisAddress}:{Redis.CopiesPort}";
+            return port + copiesPort;
+        }
+    }
 
     /// <summary>The name and the URL of the HTTP API, separated by a space.</summary>
     public string NameAndUrl => $"{Node.Name} {Url}";
 
     /// <summary>The problems that an operator should act on now, such as an expiring certificate.</summary>
-    public IReadOnlyList<string> CurrentWarnings =>
-        [.. Certificate?.Warnings ?? [], .. TokensFile is { IsOutdated: true } ? TokensFile.Warnings : []];
+    public IReadOnlyList<string> CurrentWarnings
+    {
+        get
+        {
+            IReadOnlyList<string> ofCertificate = Certificate?.Warnings ?? [];
+            IReadOnlyList<string> ofTokens = TokensFile is { IsOutdated: true } ? TokensFile.Warnings : [];
+            return [.. ofCertificate, .. ofTokens];
+        }
+    }
 
     /// <summary>Copies the settings of the HTTP API to its options.</summary>
     public void ApplyTo(ServerOptions http)
@@ -136,12 +154,13 @@ public abstract record CommonSettings
     {
         foreach ((_, int port) in RedisPorts)
         {
-            var endpoint = new IPEndPoint(RedisAddress, port);
-            builder.ListenForRedis(
-                new RedisPort(endpoint, port == Redis.CopiesPort, Certificate, !Http.Enabled),
-                store,
-                Redis.AllowFlush
+            var redisPort = new RedisPort(
+                new IPEndPoint(RedisAddress, port),
+                ReadsCopies: port == Redis.CopiesPort,
+                Certificate,
+                RequiresTls: !Http.Enabled
             );
+            builder.ListenForRedis(redisPort, store, Redis.AllowFlush);
         }
     }
 
@@ -196,12 +215,13 @@ public abstract record CommonSettings
             yield return "Http:AllowedHosts takes hosts without a port, separated by commas, or * for any";
         }
 
-        if (Https.CertificateFile is null && (!Http.Enabled || (Https.KeyFile ?? Https.ClientCaFile) is not null))
+        bool needsCertificate = !Http.Enabled || Https.KeyFile is not null || Https.ClientCaFile is not null;
+        if (needsCertificate && Https.CertificateFile is null)
         {
             yield return "Https:CertificateFile is missing. Http:Enabled=false and the other files of Https need it";
         }
 
-        if (Https is { CertificateFile: not null, KeyFile: null })
+        if (Https.CertificateFile is not null && Https.KeyFile is null)
         {
             yield return "Https:KeyFile is missing";
         }
@@ -211,7 +231,7 @@ public abstract record CommonSettings
             yield return "Redis:Port and Redis:CopiesPort must differ";
         }
 
-        if (Copies.MaxBytes.Bytes is > 0 and < 1 << 20)
+        if (Copies.MaxBytes.Bytes > 0 && Copies.MaxBytes.Bytes < ByteSize.FromMiB(1).Bytes)
         {
             yield return "Copies:MaxBytes takes at least 1 MiB";
         }
@@ -227,15 +247,19 @@ public abstract record CommonSettings
         }
     }
 
+    // A token consists of printable ASCII characters, without spaces.
     private static bool IsToken(string text) => text.Length > 0 && !text.ContainsAnyExceptInRange('!', '~');
 
     // The error omits the value, because an operator may have given the secret in place of its file.
-    private static string ExistingFile(string setting, string path) =>
-        Path.Exists(path)
-            ? path
-            : throw new ConfigurationException(
-                $"{setting} names a file that does not exist, or is in a closed folder."
-            );
+    private static string RequireFile(string setting, string path)
+    {
+        if (!Path.Exists(path))
+        {
+            throw new ConfigurationException($"{setting} names a file that does not exist, or is in a closed folder.");
+        }
+
+        return path;
+    }
 
     private void ReadClusterKey()
     {
@@ -250,9 +274,10 @@ public abstract record CommonSettings
             throw new ConfigurationException($"Diststore:Security:ClusterKey and {Setting} are both set. Remove one.");
         }
 
-        string path = ExistingFile(Setting, Security.ClusterKeyFile);
+        string path = RequireFile(Setting, Security.ClusterKeyFile);
         byte[] content = new byte[MaxKeyFileBytes + 1];
-        if (SmallFile.Read(path, MaxKeyFileBytes, content, out int length, out bool isExposed) is { } problem)
+        string? problem = SmallFile.Read(path, MaxKeyFileBytes, content, out int length, out bool isExposed);
+        if (problem is not null)
         {
             throw new ConfigurationException($"{Setting} names {path}, {problem}.");
         }
@@ -270,15 +295,17 @@ public abstract record CommonSettings
         {
             if (Security.TokensFile is { } tokens)
             {
-                TokensFile = TokensFile.Open(ExistingFile("Diststore:Security:TokensFile", tokens));
+                TokensFile = TokensFile.Open(RequireFile("Diststore:Security:TokensFile", tokens));
             }
 
             if (Https is { CertificateFile: { } certificate, KeyFile: { } key })
             {
-                SettingFile? authorities = Https.ClientCaFile is { } path ? new("Https:ClientCaFile", path) : null;
+                SettingFile? authorities = Https.ClientCaFile is { } path
+                    ? new SettingFile("Https:ClientCaFile", path)
+                    : null;
                 Certificate = CertificateFiles.Open(
-                    new("Https:CertificateFile", certificate),
-                    new("Https:KeyFile", key),
+                    new SettingFile("Https:CertificateFile", certificate),
+                    new SettingFile("Https:KeyFile", key),
                     authorities
                 );
             }

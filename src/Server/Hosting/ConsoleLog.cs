@@ -8,8 +8,8 @@ using Microsoft.Extensions.Options;
 namespace Diststore.Server.Hosting;
 
 /// <summary>
-/// The console logger of the process. All hosts share its provider, because each provider has a queue and a thread, and
-/// a blocked output would keep that thread after its host. Thread-safe.
+/// The console logger of the process. All hosts share one provider, because each provider has a queue and a thread.
+/// If the output is blocked, that thread outlives its host, so each restart of a node would leak one. Thread-safe.
 /// </summary>
 public sealed partial class ConsoleLog : IDisposable
 {
@@ -35,7 +35,7 @@ public sealed partial class ConsoleLog : IDisposable
         _services = services.BuildServiceProvider();
         try
         {
-            _ = _services.GetRequiredService<ILoggerFactory>(); // reads the levels
+            _ = _services.GetRequiredService<ILoggerFactory>(); // throws if a log level is invalid
             _provider = _services.GetRequiredService<ILoggerProvider>();
         }
         catch (Exception exception) when (exception is InvalidOperationException or ArgumentException)

@@ -58,7 +58,8 @@ public abstract class DaemonCommand : Command
     {
         var option = new Option<string>(name) { HelpName = valueName, Description = description };
 
-        // Otherwise the option would take a setting that follows it, and a later error could quote a secret.
+        // Without this check, an option that lacks its value would take the next setting as the value. A later error
+        // could then quote a secret.
         option.Validators.Add(result =>
         {
             if (result.Tokens.Any(static token => token.Value.StartsWith("--", StringComparison.Ordinal)))
@@ -78,32 +79,12 @@ public abstract class DaemonCommand : Command
     /// <exception cref="ConfigurationException">An argument is unknown or invalid.</exception>
     protected IConfiguration ReadArguments(ParseResult parsed)
     {
-        if (parsed.Errors is [var error, ..])
+        if (parsed.Errors.Count > 0)
         {
-            throw new ConfigurationException(error.Message);
+            throw new ConfigurationException(parsed.Errors[0].Message);
         }
 
-        // AddCommandLine would skip these mistakes.
-        var tokens = new Queue<string>(parsed.UnmatchedTokens);
-        while (tokens.TryDequeue(out string? token))
-        {
-            if (!token.StartsWith("--", StringComparison.Ordinal))
-            {
-                throw new ConfigurationException("An argument is neither an option nor its value. See --help.");
-            }
-
-            string name = token.Split('=', ' ')[0];
-            if (name[2..].Split(':') is not [var section, _, ..] || !SettingsSources.IsSection(section))
-            {
-                throw new ConfigurationException($"Unknown argument '{name}'. See --help.");
-            }
-
-            bool hasValue = token == name ? tokens.TryDequeue(out _) : token[name.Length] == '=';
-            if (!hasValue)
-            {
-                throw new ConfigurationException($"{name} needs a value.");
-            }
-        }
+        CheckSettingArguments(parsed.UnmatchedTokens);
 
         var shortForms = _shortForms
             .Where(form => parsed.GetResult(form.Value) is not null)
@@ -132,6 +113,42 @@ public abstract class DaemonCommand : Command
             );
         string warning = string.Join(' ', exposed.Concat(settings.Warnings));
         return warning.Length > 0 ? warning : null;
+    }
+
+    // Each setting must be "--Section:Name=value" or "--Section:Name value". AddCommandLine would ignore other forms.
+    private static void CheckSettingArguments(IEnumerable<string> arguments)
+    {
+        var tokens = new Queue<string>(arguments);
+        while (tokens.TryDequeue(out string? token))
+        {
+            if (!token.StartsWith("--", StringComparison.Ordinal))
+            {
+                throw new ConfigurationException("An argument is neither an option nor its value. See --help.");
+            }
+
+            // The errors quote only the name, because the value can be a secret.
+            string name = token.Split('=', ' ')[0];
+            string[] segments = name["--".Length..].Split(':');
+            if (segments.Length < 2 || !SettingsSources.IsSection(segments[0]))
+            {
+                throw new ConfigurationException($"Unknown argument '{name}'. See --help.");
+            }
+
+            bool hasValue;
+            if (token == name)
+            {
+                hasValue = tokens.TryDequeue(out _); // the value is the next argument
+            }
+            else
+            {
+                hasValue = token[name.Length] == '=';
+            }
+
+            if (!hasValue)
+            {
+                throw new ConfigurationException($"{name} needs a value.");
+            }
+        }
     }
 
     private sealed class VersionAction(string program) : SynchronousCommandLineAction

@@ -12,7 +12,7 @@ internal static class LogLevels
             .AddFilter("Diststore.Audit", LogLevel.Information)
             // At Information, ASP.NET logs each request.
             .AddFilter("Microsoft", LogLevel.Warning)
-            // Logs each invalid range of a file of the page, so a stranger could fill the log.
+            // Logs each invalid range of a file of the dashboard, so any client could fill the log.
             .AddFilter("Microsoft.AspNetCore.StaticFiles", LogLevel.Error)
             // The programs report why a host did not start or stop. This category would add a stack trace.
             .AddFilter("Microsoft.Extensions.Hosting.Internal.Host", LogLevel.None)
@@ -32,7 +32,7 @@ internal static class LogLevels
             .AddFilter("Polly", LogLevel.Critical)
             // Logs a stack trace for each connection that fails or breaks, about once a second for a lost node.
             .AddFilter("Orleans.Runtime.Messaging.Connection", LogLevel.Error)
-            // Logs each failed TLS handshake, so a stranger could fill the log. ConnectionGuard logs them with a limit.
+            // Logs each failed TLS handshake, so any client could fill the log. ConnectionGuard logs them with a limit.
             .AddFilter("Orleans.Connections.Security", LogLevel.Error)
             // Logs a stack trace for each missed probe, several times a second. MembershipEvents logs the result.
             .AddFilter("Orleans.Runtime.MembershipService.SiloHealthMonitor", LogLevel.Error)

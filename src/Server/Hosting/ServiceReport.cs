@@ -11,13 +11,20 @@ namespace Diststore.Server.Hosting;
 public readonly record struct ServiceState(bool IsReady, string Status)
 {
     /// <summary>Combines the reasons of the health checks, which are null if all is well.</summary>
-    public static ServiceState Of(string? notReadyReason, string? notWritableReason) =>
-        (notReadyReason, notWritableReason) switch
+    public static ServiceState Of(string? notReadyReason, string? notWritableReason)
+    {
+        if (notReadyReason is not null)
         {
-            ({ } reason, _) => new(false, $"Not ready: {reason}"),
-            (_, { } reason) => new(true, $"Ready, but not writable: {reason}"),
-            _ => new(true, "Ready"),
-        };
+            return new ServiceState(IsReady: false, $"Not ready: {notReadyReason}");
+        }
+
+        if (notWritableReason is not null)
+        {
+            return new ServiceState(IsReady: true, $"Ready, but not writable: {notWritableReason}");
+        }
+
+        return new ServiceState(IsReady: true, "Ready");
+    }
 }
 
 /// <summary>
@@ -31,7 +38,7 @@ public sealed class ServiceReport(
     TimeProvider time
 )
 {
-    private static readonly TimeSpan StartPeriod = TimeSpan.FromMilliseconds(100); // before readiness, and for retries
+    private static readonly TimeSpan ShortPeriod = TimeSpan.FromMilliseconds(100); // before readiness, and for retries
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
 
     // A starting process may wait long for other nodes. This keeps the manager from ending it.
@@ -63,8 +70,12 @@ public sealed class ServiceReport(
 
     internal async Task RunAsync(TimeSpan watchdogTimeout, CancellationToken stop)
     {
-        Task watchdog =
-            watchdogTimeout > TimeSpan.Zero ? NotifyWatchdogAsync(watchdogTimeout / 2, stop) : Task.CompletedTask;
+        Task watchdog = Task.CompletedTask;
+        if (watchdogTimeout > TimeSpan.Zero)
+        {
+            watchdog = NotifyWatchdogAsync(watchdogTimeout / 2, stop);
+        }
+
         await ReportStateAsync(stop);
         TryNotify("STOPPING=1\nSTATUS=Stopping");
         await watchdog;
@@ -82,29 +93,33 @@ public sealed class ServiceReport(
     private async Task ReportStateAsync(CancellationToken stop)
     {
         bool isReadyReported = false;
-        string? reported = null;
+        string? reportedStatus = null;
         long reportedAt = 0;
         while (!stop.IsCancellationRequested)
         {
             ServiceState state = getState();
             string status = $"STATUS={state.Status.ReplaceLineEndings(" ")}";
-            if (!isReadyReported && state.IsReady)
+            if (isReadyReported)
+            {
+                if (status != reportedStatus && TryNotify(status))
+                {
+                    reportedStatus = status;
+                }
+            }
+            else if (state.IsReady)
             {
                 isReadyReported = TryNotify($"READY=1\n{status}");
-                reported = status;
+                reportedStatus = status;
             }
-            else if (!isReadyReported && (status != reported || time.GetElapsedTime(reportedAt) >= Period))
+            else if (status != reportedStatus || time.GetElapsedTime(reportedAt) >= Period)
             {
-                reported = TryNotify($"{ExtendTimeout}\n{status}") ? status : null;
+                bool isSent = TryNotify($"{ExtendTimeout}\n{status}");
+                reportedStatus = isSent ? status : null;
                 reportedAt = time.GetTimestamp();
             }
-            else if (isReadyReported && status != reported && TryNotify(status))
-            {
-                reported = status;
-            }
 
-            await Task.Delay(isReadyReported ? Period : StartPeriod, time, stop)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            TimeSpan delay = isReadyReported ? Period : ShortPeriod;
+            await Task.Delay(delay, time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -117,7 +132,8 @@ public sealed class ServiceReport(
             {
                 // Retry a failed notification soon. After another full period, the watchdog would already have expired.
                 bool isSent = TryNotify("WATCHDOG=1");
-                await Task.Delay(isSent || period < StartPeriod ? period : StartPeriod, time, stop);
+                TimeSpan retryDelay = period < ShortPeriod ? period : ShortPeriod;
+                await Task.Delay(isSent ? period : retryDelay, time, stop);
             }
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
@@ -135,7 +151,7 @@ public sealed class ServiceReport(
         }
         catch (SocketException)
         {
-            // The manager restarts. The caller tries again.
+            // The service manager is restarting. The caller tries again.
             return false;
         }
     }

@@ -12,12 +12,12 @@ internal sealed partial class DisconnectLog(TimeProvider time, ILogger<Disconnec
 {
     private static readonly TimeSpan Period = TimeSpan.FromMinutes(1);
 
-    private readonly RefusalLimit _setups = new(time, Period);
-    private readonly RefusalLimit _pipelines = new(time, Period);
+    private readonly RefusalLimit _setupLines = new(time, Period);
+    private readonly RefusalLimit _pipelineLines = new(time, Period);
 
     public void OnSetupFailed(string client, string error)
     {
-        if (_setups.TryAdmit(IPAddress.None, out _))
+        if (_setupLines.TryAdmit(IPAddress.None, out _))
         {
             LogSetupFailed(client, error);
         }
@@ -25,7 +25,7 @@ internal sealed partial class DisconnectLog(TimeProvider time, ILogger<Disconnec
 
     public void OnPipelineTooLong(string client)
     {
-        if (_pipelines.TryAdmit(IPAddress.None, out _))
+        if (_pipelineLines.TryAdmit(IPAddress.None, out _))
         {
             LogPipelineTooLong(client);
         }

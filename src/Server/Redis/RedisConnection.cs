@@ -16,31 +16,31 @@ namespace Diststore.Server.Redis;
 
 /// <summary>
 /// Serves one connection: reads commands, lets its <see cref="Session"/> execute them, and sends the replies. While the
-/// client does not read, replies gather up to 1 MiB. Then its commands gather within the memory limit, because some
-/// clients send a whole pipeline before they read. Not thread-safe.
+/// client does not read, up to 1 MiB of replies is buffered. Then its commands are buffered within the memory limit,
+/// because some clients send a whole pipeline before they read. Not thread-safe.
 /// </summary>
 internal sealed class RedisConnection : IClient, IAsyncDisposable
 {
-    // The bytes of commands, and of replies, for which no memory is reserved. They are about those of the transport's
-    // buffers.
+    // Commands and replies may each have this many bytes without a reservation. That is about the size of the
+    // transport's buffers.
     private const int FreeBytes = 32 * 1024;
 
-    // The commands of one client, whatever the memory limit allows. Their size must fit into an int.
+    // The limit for the waiting commands of one client, even if memory is left. Their size must fit into an int.
     private const int MaxCommandBytes = 1 << 30;
 
     /// <summary>
-    /// The time without a sent byte after which the connection takes more commands. Until then TCP slows down a client
-    /// that sends faster than it reads, and its commands need no memory.
+    /// If the client reads no replies for this time, the connection begins to buffer its commands. Until then, TCP
+    /// slows down a client that sends faster than it reads, and its commands need no memory here.
     /// </summary>
     public static readonly TimeSpan StallTime = TimeSpan.FromMilliseconds(500);
 
     /// <summary>
-    /// The time in which a client without room for its commands must read some replies. Otherwise a shortage of memory
-    /// would also disconnect clients that read while they send.
+    /// If there is no memory for more commands, the client must read some replies within this time. Without this
+    /// grace, a shortage of memory would also disconnect clients that read while they send.
     /// </summary>
     public static readonly TimeSpan ReadGrace = TimeSpan.FromSeconds(1.5);
 
-    // The time in which such a client can still end its pipeline, and read up to the error.
+    // A client whose pipeline is too long gets this time to finish sending, and to read the replies and the error.
     private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(2);
 
     private readonly ConnectionContext _connection;
@@ -54,31 +54,26 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private Task _sending = Task.CompletedTask;
     private ITimer? _closeTimer;
     private TokenPrincipal? _principal;
-    private CancellationTokenRegistration _revoked;
+    private CancellationTokenRegistration _onRevoked;
     private bool _isExecuting;
     private bool _hasInputEnded;
-    private bool _isBusy; // between commands too, so that a subscriber does not give way to a new connection
-    private bool _isSubscriber; // counted by the limit of connections
+    private bool _isBusy; // a subscriber stays busy between commands, so that no new connection replaces it
+    private bool _isSubscriber; // true while ConnectionLimit counts it as a subscriber
     private long _receivedAt; // timestamp
-    private long? _endingSince; // the timestamp at which the client was found gone, or the host stopping
+    private long? _endingSince; // timestamp; set when the client has gone or the host is stopping
     private long _sentPieces; // interlocked
     private volatile bool _hasOutputEnded;
 
     public RedisConnection(ConnectionContext connection, RedisServices services, bool readsCopies)
     {
-        (_connection, _services, _tracked) = (
-            connection,
-            services,
-            connection.Features.GetRequiredFeature<TrackedConnection>()
-        );
-        _stopping = connection
-            .Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>()
-            .ConnectionClosedRequested;
+        _connection = connection;
+        _services = services;
+        _tracked = connection.Features.GetRequiredFeature<TrackedConnection>();
+        var lifetime = connection.Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>();
+        _stopping = lifetime.ConnectionClosedRequested;
         _session = new Session(services.Backend, this, readsCopies);
-        _reader = new RespReader(services.Backend.MaxValueBytes, bytes =>
-            TryHold(ref _commandMemory, _session.HeldBytes + bytes, MemoryUse.SmallBody)
-        );
-        Use(null);
+        _reader = new RespReader(services.Backend.MaxValueBytes, TryHoldIncompleteCommand);
+        SetPrincipal(principal: null);
     }
 
     public string Address => $"{_connection.RemoteEndPoint}";
@@ -93,12 +88,14 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     private PipeReader Input => _connection.Transport.Input;
 
+    private bool MayHaveOutput => _session.Replies.Length > 0 || _session.Mailbox is not null;
+
     /// <summary>
-    /// Serves the client until it has gone, or the host stops. Commands that have arrived get some more time.
+    /// Serves the client until it has gone, or the host onStopping. Commands that have arrived get some more time.
     /// </summary>
     public async Task RunAsync()
     {
-        await using CancellationTokenRegistration stops = _stopping.UnsafeRegister(
+        await using CancellationTokenRegistration onStopping = _stopping.UnsafeRegister(
             static input => ((PipeReader)input!).CancelPendingRead(),
             Input
         );
@@ -107,27 +104,27 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             while (!_hasInputEnded && !_session.IsClosing)
             {
                 ValueTask<ReadResult> read = Input.ReadAsync();
-                Receive(
-                    await (
-                        read.IsCompleted || (_session.Replies.Length == 0 && _session.Mailbox is null)
-                            ? read
-                            : SendWhileReadingAsync(read.AsTask())
-                    )
-                );
+                if (!read.IsCompleted && MayHaveOutput)
+                {
+                    read = SendWhileReadingAsync(read.AsTask());
+                }
+
+                Receive(await read);
                 if (_session.HasCommands)
                 {
                     await ExecuteAsync();
                 }
             }
 
+            // Sends the last replies, after those that are already being sent.
             await ReadWhileSendingAsync();
             await BeginSendingAsync();
             await ReadWhileSendingAsync();
         }
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
         {
-            // The client has gone, or the connection was aborted: it was too slow, its token was revoked, or another
-            // one needs its place.
+            // The client has gone, or the connection was aborted: it was too slow, its token was revoked, or a new
+            // connection has replaced it.
         }
     }
 
@@ -141,8 +138,12 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
 
         await _sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await _revoked.DisposeAsync();
-        await (_closeTimer?.DisposeAsync() ?? default);
+        await _onRevoked.DisposeAsync();
+        if (_closeTimer is not null)
+        {
+            await _closeTimer.DisposeAsync();
+        }
+
         _commandMemory?.Dispose();
         _replyMemory?.Dispose();
     }
@@ -150,16 +151,21 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     public bool TryAuthenticate(string name, string token)
     {
         TokenPrincipal? principal = _services.Tokens.Find($"Bearer {token}");
-        bool isValid = (principal is not null || !RequiresToken) && (name == "default" || name == principal?.Name);
-        if (isValid)
+        if (principal is null && RequiresToken)
         {
-            Use(principal);
+            return false;
         }
 
-        return isValid;
+        if (name != "default" && name != principal?.Name)
+        {
+            return false;
+        }
+
+        SetPrincipal(principal);
+        return true;
     }
 
-    public void LogOut() => Use(null);
+    public void LogOut() => SetPrincipal(principal: null);
 
     public bool TryHoldReplies(int bytes) => TryHold(ref _replyMemory, bytes, MemoryUse.Response);
 
@@ -168,17 +174,25 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public bool TryBecomeSubscriber()
     {
-        _isSubscriber = _isSubscriber || _services.Connections.TryAddSubscriber();
+        if (!_isSubscriber)
+        {
+            _isSubscriber = _services.Connections.TryAddSubscriber();
+        }
+
         return _isSubscriber;
     }
 
     public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded)
     {
-        string? code = Errors.In(reply)?.Split(' ', 2)[0];
-        bool isRefused = code is "NOAUTH" or "NOPERM" or "WRONGPASS",
-            isWrite = info.Writes || (info.Name == "exec" && keys.Length > 0);
-        _services.Instruments.OnCommand(info, code is not null);
-        if (isRefused || (isWrite && (info.Name is "flushdb" or "flushall" || _services.Audit.IncludesWrites)))
+        string? code = Errors.CodeOf(Errors.In(reply));
+        bool isRefused = code is "NOAUTH" or "NOPERM" or "WRONGPASS";
+        bool isTransactionWithKeys = info.Name == "exec" && keys.Length > 0;
+        bool isWrite = info.Writes || isTransactionWithKeys;
+        _services.Instruments.OnCommand(info, isError: code is not null);
+
+        bool isFlush = info.Name is "flushdb" or "flushall";
+        bool isAuditedWrite = isWrite && (isFlush || _services.Audit.IncludesWrites);
+        if (isRefused || isAuditedWrite)
         {
             IPAddress address = (_connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
             _services.Audit.Record(
@@ -192,9 +206,10 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             );
         }
 
-        if (!isRefused && (isWrite || info.Kind is not (CommandKind.Session or CommandKind.Listen)))
+        bool accessesData = isWrite || info.Kind is not (CommandKind.Session or CommandKind.Listen);
+        if (accessesData && !isRefused)
         {
-            _services.Activity.OnCommand(
+            _services.Stats.OnCommand(
                 _tracked.Activity,
                 isWrite,
                 keys,
@@ -218,48 +233,57 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     public void Disconnect() =>
         ThreadPool.UnsafeQueueUserWorkItem(static connection => connection.Abort(), _connection, preferLocal: false);
 
-    public async ValueTask YieldAsync() => await _services.Scheduler.GiveWay();
+    public async ValueTask YieldAsync() => await _services.Scheduler.Yield();
 
-    private void Use(TokenPrincipal? principal)
+    private void SetPrincipal(TokenPrincipal? principal)
     {
-        // Otherwise it would keep the channels of a token that it no longer has.
+        // A subscriber that changes its token is disconnected. Otherwise it would keep the old token's channels.
         if (principal != _principal && _session.IsListening)
         {
             _connection.Abort();
         }
 
         _principal = principal;
-        Rights = _services.Tokens.IsOpen
-            ? Rights.Admin
-            : principal?.Role switch
-            {
-                null => Rights.None,
-                TokenRole.Read => Rights.Read,
-                TokenRole.Write => Rights.Write,
-                _ => Rights.Admin,
-            };
-        _reader.IsTrusted = _tracked.IsKnown = Rights != Rights.None;
-        _services.Activity.SetToken(_tracked.Activity, principal?.Name);
-        _revoked.Unregister();
-        _revoked = principal?.Revoked.UnsafeRegister(
-            static connection => ((ConnectionContext)connection!).Abort(),
-            _connection
-        )
-            ?? default;
+        Rights = _services.Tokens.IsOpen ? Rights.Admin : RightsOf(principal);
+        bool isAuthenticated = Rights != Rights.None;
+        _tracked.IsKnown = isAuthenticated;
+        _reader.IsTrusted = isAuthenticated;
+        _services.Stats.SetToken(_tracked.Activity, principal?.Name);
+        _onRevoked.Unregister();
+        _onRevoked = principal is null ? default : AbortWhenCancelled(principal.Revoked);
     }
 
-    // Takes the commands that have arrived, until so many bytes wait. Returns whether it has taken all.
+    private static Rights RightsOf(TokenPrincipal? principal) =>
+        principal?.Role switch
+        {
+            null => Rights.None,
+            TokenRole.Read => Rights.Read,
+            TokenRole.Write => Rights.Write,
+            _ => Rights.Admin,
+        };
+
+    private CancellationTokenRegistration AbortWhenCancelled(CancellationToken cancellationToken) =>
+        cancellationToken.UnsafeRegister(static connection => ((ConnectionContext)connection!).Abort(), _connection);
+
+    private bool TryHoldIncompleteCommand(int bytes) =>
+        TryHold(ref _commandMemory, _session.HeldBytes + bytes, MemoryUse.SmallBody);
+
+    // Adds the commands that have arrived to the session, until maxWaitingBytes wait there. Returns true if it has
+    // taken all input. If the session is closing, the input is dropped.
     private bool Receive(ReadResult read, int maxWaitingBytes = Pipeline.MaxBytes)
     {
         _receivedAt = _services.Backend.Time.GetTimestamp();
         while (true)
         {
-            long taken = _session.IsClosing ? read.Buffer.Length : Take(read.Buffer, maxWaitingBytes);
+            long taken = _session.IsClosing ? read.Buffer.Length : TakeCommands(read.Buffer, maxWaitingBytes);
             bool isAllTaken = taken == read.Buffer.Length;
             Input.AdvanceTo(read.Buffer.GetPosition(taken));
             _commandMemory?.Progress(taken);
             _tracked.Activity.AddBytes(taken);
-            _hasInputEnded = (read.IsCanceled && _stopping.IsCancellationRequested) || (read.IsCompleted && isAllTaken);
+
+            bool isStopping = read.IsCanceled && _stopping.IsCancellationRequested;
+            bool isEndOfInput = read.IsCompleted && isAllTaken;
+            _hasInputEnded = isStopping || isEndOfInput;
             bool wantsMore = isAllTaken && _session.HasCommands && !_session.IsClosing;
             if (_hasInputEnded || !wantsMore || !Input.TryRead(out read))
             {
@@ -268,13 +292,14 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
     }
 
-    private long Take(in ReadOnlySequence<byte> buffer, int maxWaitingBytes)
+    // Parses commands from the buffer while there is room for them. Returns the number of bytes that it has consumed.
+    private long TakeCommands(in ReadOnlySequence<byte> buffer, int maxWaitingBytes)
     {
         long taken = 0;
         foreach (ReadOnlyMemory<byte> segment in buffer)
         {
             ReadOnlySpan<byte> rest = segment.Span;
-            while (!rest.IsEmpty && HasRoom(maxWaitingBytes))
+            while (!rest.IsEmpty && TryReserveNextCommand(maxWaitingBytes))
             {
                 if (_reader.Read(ref rest) is { } request)
                 {
@@ -292,14 +317,22 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         return taken;
     }
 
-    // Before the client has authenticated, each command runs before the next one is read: it may be AUTH.
-    private bool HasRoom(int maxWaitingBytes) =>
-        !_session.HasCommands
-        || (
-            _reader.IsTrusted
-            && _session.WaitingBytes < maxWaitingBytes
-            && TryHoldCommands(_session.HeldBytes + RespReader.MaxLineBytes)
-        );
+    // Returns true if another command may be read, and reserves memory for it.
+    private bool TryReserveNextCommand(int maxWaitingBytes)
+    {
+        if (!_session.HasCommands)
+        {
+            return true;
+        }
+
+        // Until the client has authenticated, each command runs before the next one is read, because it may be AUTH.
+        if (!_reader.IsTrusted || _session.WaitingBytes >= maxWaitingBytes)
+        {
+            return false;
+        }
+
+        return TryHoldCommands(_session.HeldBytes + RespReader.MaxLineBytes);
+    }
 
     private async ValueTask ExecuteAsync()
     {
@@ -314,9 +347,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             {
                 _principal?.Revoked.ThrowIfCancellationRequested();
 
-                SetExecuting(true);
+                BeginExecuting();
                 await _session.ExecuteAsync();
-                SetExecuting(false);
+                EndExecuting();
                 DropLateCommands();
                 await SendAsync();
                 ReleaseCommandMemory();
@@ -338,13 +371,15 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             }
         }
 
-        _services.Activity.OnEnded(_tracked);
+        _services.Stats.OnEnded(_tracked);
     }
 
-    // Otherwise the commands of a client that has gone could keep their memory, and delay a stop, for hours.
+    // If the client has gone or the host is stopping, the waiting commands get Backend.MaxWait, and are then dropped.
+    // Otherwise they could keep their memory, and delay a stop, for hours.
     private void DropLateCommands()
     {
-        if (!_session.HasCommands || !(_hasOutputEnded || _stopping.IsCancellationRequested))
+        bool isEnding = _hasOutputEnded || _stopping.IsCancellationRequested;
+        if (!isEnding || !_session.HasCommands)
         {
             return;
         }
@@ -380,20 +415,11 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
     }
 
-    // Begins to send the replies. Leaves them for later if earlier ones are still being sent, and there is room for
-    // more. A client without a token gets no room: it could take all memory from the others.
+    // Begins to send the replies, unless they can wait for more.
     private async ValueTask SendAsync()
     {
         RespWriter replies = _session.Replies;
-        if (
-            replies.Length == 0
-            || (
-                !_sending.IsCompleted
-                && _reader.IsTrusted
-                && replies.Length < Pipeline.MaxBytes
-                && TryHoldReplies(replies.Length + FreeBytes)
-            )
-        )
+        if (replies.Length == 0 || TryPostponeReplies())
         {
             return;
         }
@@ -403,24 +429,40 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         await BeginSendingAsync();
         if (!isReserved)
         {
-            await ReadWhileSendingAsync(); // meanwhile the memory of their commands stays reserved
+            // The replies have no memory of their own. So their commands' memory stays reserved until they are sent.
+            await ReadWhileSendingAsync();
         }
     }
 
-    // Waits for the earlier replies, but not for these.
+    // Replies can wait while earlier ones are still being sent, if there is memory for them. A client without a token
+    // gets no such memory, because it could take all of it from other clients.
+    private bool TryPostponeReplies()
+    {
+        int replyBytes = _session.Replies.Length;
+        if (_sending.IsCompleted || !_reader.IsTrusted || replyBytes >= Pipeline.MaxBytes)
+        {
+            return false;
+        }
+
+        return TryHoldReplies(replyBytes + FreeBytes);
+    }
+
+    // Waits until the earlier replies are sent, and then starts to send the current ones in the background.
     private async ValueTask BeginSendingAsync()
     {
         await _sending;
         RespWriter replies = _session.Replies;
-        _commandMemory?.Progress(replies.Length); // a client that has sent all its commands only reads
+
+        // Replies count as progress too, because a client that has sent all its commands only reads.
+        _commandMemory?.Progress(replies.Length);
         _sending = WriteAsync(replies.Written, _replyMemory);
         _replyMemory = null;
         replies.Clear();
     }
 
-    // Waits until the earlier replies are sent. While the client reads none, it takes commands, or drops them if the
-    // session has ended. Otherwise a client that sends all before it reads would wait for this process, and this for
-    // it.
+    // Waits until the earlier replies are sent. If the client reads none, this buffers its commands, or drops them if
+    // the session is closing. Otherwise a client that sends its whole pipeline before it reads would deadlock with the
+    // server.
     private async ValueTask ReadWhileSendingAsync()
     {
         while (!_sending.IsCompleted && _reader.IsTrusted && !_hasInputEnded)
@@ -434,28 +476,33 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         await _sending;
     }
 
-    // Returns whether nothing was sent for so long.
+    // Waits for the given time. Returns true if the client has read nothing meanwhile.
     private async Task<bool> IsStalledAsync(TimeSpan time)
     {
         long before = Interlocked.Read(ref _sentPieces);
         await _sending.WaitAsync(time, _services.Backend.Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return !_sending.IsCompleted && Interlocked.Read(ref _sentPieces) == before;
+        return IsSendingStuckAt(before);
     }
+
+    private bool IsSendingStuckAt(long sentPieces) =>
+        !_sending.IsCompleted && Interlocked.Read(ref _sentPieces) == sentPieces;
 
     private async Task ReadUntilClientReadsAsync()
     {
         long before = Interlocked.Read(ref _sentPieces);
-        while (!_sending.IsCompleted && !_hasInputEnded && Interlocked.Read(ref _sentPieces) == before)
+        while (!_hasInputEnded && IsSendingStuckAt(before))
         {
             Task<ReadResult> read = Input.ReadAsync().AsTask();
-            if (await Task.WhenAny(read, _sending) != read)
+            Task first = await Task.WhenAny(read, _sending);
+            if (first != read)
             {
                 Input.CancelPendingRead();
             }
 
             int maxWaitingBytes = Math.Min(_session.WaitingBytes + Pipeline.MaxBytes, MaxCommandBytes);
             bool isAllTaken = Receive(await read, maxWaitingBytes);
-            if (!isAllTaken && !HasRoom(MaxCommandBytes) && await IsStalledAsync(ReadGrace))
+            bool isOutOfMemory = !isAllTaken && !TryReserveNextCommand(MaxCommandBytes);
+            if (isOutOfMemory && await IsStalledAsync(ReadGrace))
             {
                 CloseLongPipeline();
             }
@@ -469,11 +516,12 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         TimeProvider time = _services.Backend.Time;
         _session.CloseWith(Errors.PipelineTooLong);
         ReleaseCommandMemory();
-        _closeTimer = time.CreateTimer(_ => _connection.Abort(), null, CloseTimeout, Timeout.InfiniteTimeSpan);
+        _closeTimer = time.CreateTimer(_ => _connection.Abort(), state: null, CloseTimeout, Timeout.InfiniteTimeSpan);
         _services.Disconnects.OnPipelineTooLong(Address);
     }
 
-    // The first piece is copied before this returns, and longer replies leave their buffer to this method.
+    // The caller may clear its RespWriter as soon as this returns a task. Short replies are one piece, which is copied
+    // before the first await. For long replies, RespWriter.Clear takes a new buffer and leaves this one intact.
     private async Task WriteAsync(ReadOnlyMemory<byte> replies, MemoryLease? memory)
     {
         using (memory)
@@ -482,7 +530,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             {
                 ReadOnlyMemory<byte> piece = replies[..Math.Min(replies.Length, ClientPorts.ResponseBufferBytes)];
                 replies = replies[piece.Length..];
-                if ((await _connection.Transport.Output.WriteAsync(piece)).IsCompleted)
+                FlushResult flushed = await _connection.Transport.Output.WriteAsync(piece);
+                if (flushed.IsCompleted)
                 {
                     _hasOutputEnded = true; // the client has gone
                     return;
@@ -494,13 +543,28 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
     }
 
+    // Sends replies and pushes until the read completes.
     private async ValueTask<ReadResult> SendWhileReadingAsync(Task<ReadResult> read)
     {
-        while (
-            !read.IsCompleted && (_session.Replies.Length > 0 ? _sending : _session.Mailbox?.WaitAsync()) is { } next
-        )
+        while (!read.IsCompleted)
         {
-            await (next.IsCompleted ? YieldAsync() : new ValueTask(Task.WhenAny(read, next)));
+            // Waiting replies can go when the earlier ones are sent. Without replies, the next output is a push.
+            Task? canSend = _session.Replies.Length > 0 ? _sending : _session.Mailbox?.WaitAsync();
+            if (canSend is null)
+            {
+                break;
+            }
+
+            if (canSend.IsCompleted)
+            {
+                await YieldAsync();
+            }
+            else
+            {
+                await Task.WhenAny(read, canSend);
+            }
+
+            // Takes so few pushes that the writer can keep its buffer.
             _session.TakePushes(RespWriter.MaxKeptBytes / 2);
             if (_sending.IsCompleted)
             {
@@ -511,26 +575,28 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         return await read;
     }
 
-    // The wait for the cluster is not the client's delay. Otherwise a long pipeline or flush would count as too slow.
-    private void SetExecuting(bool isExecuting)
+    // Suspends the minimum transfer rate, because the client now waits for the cluster. Otherwise a client with a long
+    // pipeline or flush would count as too slow.
+    private void BeginExecuting()
     {
-        _isExecuting = isExecuting;
-        if (isExecuting)
-        {
-            _commandMemory?.StopEnforcingRate();
-            _replyMemory?.StopEnforcingRate();
-        }
-        else
-        {
-            _commandMemory?.ResumeEnforcingRate();
-            _replyMemory?.ResumeEnforcingRate();
-        }
+        _isExecuting = true;
+        _commandMemory?.StopEnforcingRate();
+        _replyMemory?.StopEnforcingRate();
     }
 
-    // If memory is scarce, a client that holds some and transfers too little is disconnected.
+    private void EndExecuting()
+    {
+        _isExecuting = false;
+        _commandMemory?.ResumeEnforcingRate();
+        _replyMemory?.ResumeEnforcingRate();
+    }
+
+    // Reserves memory for a total of bytes. If memory is scarce, a client that holds some and transfers too little is
+    // disconnected.
     private bool TryHold(ref MemoryLease? lease, long bytes, MemoryUse use)
     {
-        if (bytes - FreeBytes <= (lease?.Held ?? 0))
+        long heldBytes = lease?.Held ?? 0;
+        if (bytes <= heldBytes + FreeBytes)
         {
             return true;
         }
@@ -538,15 +604,14 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         if (lease is null)
         {
             lease = _services.Memory.Open(use);
-            lease
-                .EnforceMinimumRate()
-                .UnsafeRegister(static connection => ((ConnectionContext)connection!).Abort(), _connection);
+            AbortWhenCancelled(lease.EnforceMinimumRate());
             if (_isExecuting)
             {
                 lease.StopEnforcingRate();
             }
         }
 
-        return lease.TryHold(bytes); // more than is needed, so that the next commands take no lock
+        // This reserves the free bytes too. So the next commands pass the check above, and take no lock.
+        return lease.TryHold(bytes);
     }
 }

@@ -1,6 +1,7 @@
 using System.Diagnostics.Metrics;
 using System.IO.Pipelines;
 using System.Net;
+using System.Net.Security;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Access;
@@ -25,10 +26,10 @@ using ReadResult = System.IO.Pipelines.ReadResult;
 namespace Diststore.Server.Redis;
 
 /// <summary>A port for the Redis protocol.</summary>
-/// <param name="Endpoint">Where it listens.</param>
-/// <param name="ReadsCopies">Whether reads return what this process has, and not the newest value.</param>
-/// <param name="Certificates">With these, a connection that begins with a TLS handshake gets TLS.</param>
-/// <param name="RequiresTls">Whether clear text is refused.</param>
+/// <param name="Endpoint">The address and the port.</param>
+/// <param name="ReadsCopies">If true, reads may return copies. Otherwise they return the newest value.</param>
+/// <param name="Certificates">If set, a connection that begins with a TLS handshake gets TLS.</param>
+/// <param name="RequiresTls">If true, connections without TLS are refused.</param>
 public sealed record RedisPort(
     IPEndPoint Endpoint,
     bool ReadsCopies,
@@ -37,7 +38,7 @@ public sealed record RedisPort(
 );
 
 /// <summary>
-/// Adds the Redis protocol to a host that has the HTTP API. Both share tokens, limits, the audit log and the activity.
+/// Adds the Redis protocol to a host that has the HTTP API. Both share tokens, limits, the audit log and statistics.
 /// </summary>
 public static class RedisServer
 {
@@ -47,7 +48,7 @@ public static class RedisServer
     /// <param name="builder">The host.</param>
     /// <param name="port">The port.</param>
     /// <param name="store">Returns the node or the gateway.</param>
-    /// <param name="allowsFlush">Whether clients may delete all keys of database 0.</param>
+    /// <param name="allowsFlush">If true, clients may delete all keys of database 0.</param>
     public static void ListenForRedis(
         this WebApplicationBuilder builder,
         RedisPort port,
@@ -83,44 +84,55 @@ public static class RedisServer
         listen.UseLimits(refusal: RespWriter.ErrorOf(Errors.MaxClients));
         if (port.Certificates is { } certificates)
         {
-            listen.Use(withTls =>
-                async connection =>
-                {
-                    if (await BeginsWithTlsAsync(connection))
-                    {
-                        await withTls(connection);
-                    }
-                    else
-                    {
-                        await (port.RequiresTls ? RefuseAsync(connection) : ServeAsync(connection));
-                    }
-                }
-            );
-            var refusals = services.GetRequiredService<TlsRefusals>();
-            listen.UseHttps(
-                new TlsHandshakeCallbackOptions
-                {
-                    HandshakeTimeout = services.GetRequiredService<ServerOptions>().TlsHandshakeTimeout,
-                    OnConnection = context =>
-                        new(
-                            certificates.ForServer(problem => refusals.Log(context.Connection.RemoteEndPoint, problem))
-                        ),
-                }
-            );
-            listen.UseCloseNotify();
+            UseTlsOnDemand(listen, port, certificates);
         }
 
-        listen.Run(ServeAsync);
+        listen.Run(connection => ServeAsync(connection, services, port));
+    }
 
-        async Task ServeAsync(ConnectionContext connection)
-        {
-            await using var redis = new RedisConnection(
-                connection,
-                services.GetRequiredService<RedisServices>(),
-                port.ReadsCopies
-            );
-            await redis.RunAsync();
-        }
+    // One port serves clients with and without TLS. The first byte of a connection decides.
+    private static void UseTlsOnDemand(ListenOptions listen, RedisPort port, CertificateFiles certificates)
+    {
+        IServiceProvider services = listen.ApplicationServices;
+        listen.Use(serveWithTls =>
+            async connection =>
+            {
+                if (await BeginsWithTlsAsync(connection))
+                {
+                    await serveWithTls(connection);
+                }
+                else if (port.RequiresTls)
+                {
+                    await RefuseAsync(connection);
+                }
+                else
+                {
+                    await ServeAsync(connection, services, port);
+                }
+            }
+        );
+        var refusals = services.GetRequiredService<TlsRefusals>();
+        listen.UseHttps(
+            new TlsHandshakeCallbackOptions
+            {
+                HandshakeTimeout = services.GetRequiredService<ServerOptions>().TlsHandshakeTimeout,
+                OnConnection = context =>
+                {
+                    SslServerAuthenticationOptions options = certificates.ForServer(onRefused: problem =>
+                        refusals.Log(context.Connection.RemoteEndPoint, problem)
+                    );
+                    return ValueTask.FromResult(options);
+                },
+            }
+        );
+        listen.UseCloseNotify();
+    }
+
+    private static async Task ServeAsync(ConnectionContext connection, IServiceProvider services, RedisPort port)
+    {
+        RedisServices shared = services.GetRequiredService<RedisServices>();
+        await using var redis = new RedisConnection(connection, shared, port.ReadsCopies);
+        await redis.RunAsync();
     }
 
     private static async Task<bool> BeginsWithTlsAsync(ConnectionContext connection)
@@ -135,7 +147,7 @@ public static class RedisServer
         }
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
         {
-            return false; // the client has gone, which the next read finds too
+            return false; // the client has gone; the next read fails too, and ends the connection
         }
     }
 
@@ -145,7 +157,7 @@ public static class RedisServer
         );
 }
 
-/// <summary>What all connections of a host share.</summary>
+/// <summary>The services that all connections of a host share.</summary>
 internal sealed record RedisServices(
     Backend Backend,
     RedisInstruments Instruments,
@@ -155,15 +167,15 @@ internal sealed record RedisServices(
     ConnectionLimit Connections,
     DisconnectLog Disconnects,
     HttpScheduler Scheduler,
-    RequestStats Activity
+    RequestStats Stats
 );
 
 /// <summary>The metrics of the Redis protocol. Thread-safe.</summary>
 internal sealed class RedisInstruments
 {
-    private readonly Dictionary<string, long[]> _counts = CommandTable.All.ToDictionary(
+    private readonly Dictionary<string, OutcomeCounts> _counts = CommandTable.All.ToDictionary(
         static command => command.Name,
-        static _ => new long[2]
+        static _ => new OutcomeCounts()
     );
 
     public RedisInstruments(IMeterFactory meters, ServerOptions options, Backend backend)
@@ -178,25 +190,45 @@ internal sealed class RedisInstruments
         );
         meter.CreateObservableCounter(
             "diststore.redis.commands",
-            () =>
-                _counts.SelectMany(command =>
-                    command
-                        .Value.Select(
-                            (count, i) =>
-                                new Measurement<long>(
-                                    count,
-                                    node,
-                                    new("command", command.Key),
-                                    new("outcome", i == 0 ? "ok" : "error")
-                                )
-                        )
-                        .Where(static counted => counted.Value > 0)
-                ),
+            () => MeasureCommands(node),
             "{command}",
             "Commands of Redis clients."
         );
     }
 
-    public void OnCommand(CommandInfo info, bool isError) =>
-        Interlocked.Increment(ref _counts[info.Name][isError ? 1 : 0]);
+    public void OnCommand(CommandInfo info, bool isError)
+    {
+        OutcomeCounts counts = _counts[info.Name];
+        if (isError)
+        {
+            Interlocked.Increment(ref counts.Errors);
+        }
+        else
+        {
+            Interlocked.Increment(ref counts.Successes);
+        }
+    }
+
+    // Leaves out the counts that are zero.
+    private IEnumerable<Measurement<long>> MeasureCommands(KeyValuePair<string, object?> node)
+    {
+        foreach ((string name, OutcomeCounts counts) in _counts)
+        {
+            if (counts.Successes > 0)
+            {
+                yield return new Measurement<long>(counts.Successes, node, new("command", name), new("outcome", "ok"));
+            }
+
+            if (counts.Errors > 0)
+            {
+                yield return new Measurement<long>(counts.Errors, node, new("command", name), new("outcome", "error"));
+            }
+        }
+    }
+
+    private sealed class OutcomeCounts
+    {
+        public long Successes; // interlocked
+        public long Errors; // interlocked
+    }
 }

@@ -7,7 +7,7 @@ namespace Diststore.Server.Settings;
 /// <summary>Reads settings files: JSON with comments and trailing commas.</summary>
 internal static class ConfigFile
 {
-    // A file with every setting has about a hundredth of it.
+    // A file with every setting has about 10 KiB.
     private const int MaxBytes = 1 << 20;
 
     /// <summary>Reads a file, which can be a pipe.</summary>
@@ -16,9 +16,13 @@ internal static class ConfigFile
     public static IConfiguration Read(string source, string path)
     {
         byte[] content = new byte[MaxBytes + 1];
-        return SmallFile.Read(path, MaxBytes, content, out int length, out _) is { } problem
-            ? throw new ConfigurationException($"{source} names {path}, {problem}.")
-            : Parse(path, new MemoryStream(content, 0, length));
+        string? problem = SmallFile.Read(path, MaxBytes, content, out int length, out _);
+        if (problem is not null)
+        {
+            throw new ConfigurationException($"{source} names {path}, {problem}.");
+        }
+
+        return Parse(path, new MemoryStream(content, 0, length));
     }
 
     /// <summary>Parses the content of a file.</summary>
@@ -30,12 +34,12 @@ internal static class ConfigFile
         }
         catch (JsonException exception)
         {
-            // Its message can quote a secret.
+            // The exception's message is left out, because it can quote a secret.
             throw new ConfigurationException($"{path} is not valid JSON: see line {exception.LineNumber + 1}.");
         }
         catch (Exception exception) when (exception is FormatException or InvalidOperationException)
         {
-            // A repeated name, or half of a surrogate pair.
+            // The file has a repeated name, or half of a surrogate pair.
             throw new ConfigurationException($"{path} is not valid JSON: {exception.Message}");
         }
     }

@@ -4,7 +4,7 @@ using Diststore.Server.Limits;
 
 namespace Diststore.Server.Settings;
 
-/// <summary>Settings of the HTTP API.</summary>
+/// <summary>Settings of the HTTP API. The Redis ports use its name, tokens and limits too.</summary>
 public sealed class ServerOptions
 {
     /// <summary>Allows any host in <see cref="AllowedHosts"/>.</summary>
@@ -32,7 +32,7 @@ public sealed class ServerOptions
     /// <summary>A file of bearer tokens with roles. Changes of the file take effect without a restart.</summary>
     public TokensFile? TokensFile { get; set; }
 
-    /// <summary>Whether the audit log has a line for each written key; default false.</summary>
+    /// <summary>If true, the audit log has a line for each written key; default false.</summary>
     public bool AuditsWrites { get; set; }
 
     /// <summary>
@@ -62,31 +62,31 @@ public sealed class ServerOptions
     /// </summary>
     public long MaxWatchedBytes { get; set; } = 64L << 20;
 
-    /// <summary>Whether requests need a token.</summary>
+    /// <summary>True if requests need a token.</summary>
     internal bool HasTokens => Tokens.Count > 0 || TokensFile is not null;
 
-    /// <summary>How long a TLS handshake can take.</summary>
+    /// <summary>The maximum duration of a TLS handshake.</summary>
     internal TimeSpan TlsHandshakeTimeout { get; set; } = TimeSpan.FromSeconds(5);
 
     /// <summary>The maximum number of listings of a node's keys (<c>/list</c>). Further ones return 503.</summary>
     internal int MaxNodeListings { get; set; } = 256;
 
-    /// <summary>How long a running listing retries while the node is busy.</summary>
+    /// <summary>The maximum time for which a running listing retries while the node is busy.</summary>
     internal TimeSpan NodeListingRetryTime { get; set; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>How long a stream can hold a page while others wait for memory.</summary>
+    /// <summary>The time for which a stream may hold a page while others wait for memory.</summary>
     internal TimeSpan ChangeHoldGrace { get; set; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>How long a stream waits for memory.</summary>
+    /// <summary>The maximum time for which a stream waits for memory.</summary>
     internal TimeSpan ChangeMemoryTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>The maximum time between two messages of a stream.</summary>
     internal TimeSpan ChangeHeartbeat { get; set; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>How long a client can read nothing before its stream is ended.</summary>
+    /// <summary>The time after which a stream is ended if its client reads nothing.</summary>
     internal TimeSpan ChangeReadTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>How long a stream continues without a response from the primary.</summary>
+    /// <summary>The maximum time for which a stream continues without a response from the primary.</summary>
     internal TimeSpan ChangeSourceTimeout { get; set; } = TimeSpan.FromSeconds(30);
 
     /// <summary>The maximum length of a form in bytes. Percent-encoding can triple the length of a value.</summary>
@@ -99,9 +99,12 @@ public sealed class ServerOptions
     public static IReadOnlyList<string> HostsOf(IPAddress listening, string node, IReadOnlyList<string>? allowed = null)
     {
         ArgumentNullException.ThrowIfNull(listening);
-        return allowed is not null ? [.. allowed, listening.ToString()]
-            : IPAddress.IsLoopback(listening) ? [Localhost, node]
-            : [AnyHost];
+        if (allowed is not null)
+        {
+            return [.. allowed, listening.ToString()];
+        }
+
+        return IPAddress.IsLoopback(listening) ? [Localhost, node] : [AnyHost];
     }
 
     /// <summary>Parses up to 64 names or addresses, separated by commas, or <see cref="AnyHost"/>.</summary>
@@ -110,10 +113,21 @@ public sealed class ServerOptions
         ArgumentNullException.ThrowIfNull(text);
         string[] parts = text.Split(',', StringSplitOptions.TrimEntries);
         hosts = parts;
-        return parts.Length is >= 1 and <= MaxHosts && (parts is [AnyHost] || parts.All(IsHost));
+        if (parts is [AnyHost])
+        {
+            return true;
+        }
+
+        return parts.Length <= MaxHosts && parts.All(IsHost);
     }
 
-    private static bool IsHost(string host) =>
-        IPAddress.TryParse(host.Trim('[', ']'), out _)
-        || (host.Length > 0 && host.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' or '_'));
+    private static bool IsHost(string host)
+    {
+        bool isAddress = IPAddress.TryParse(host.Trim('[', ']'), out _);
+        bool isName = host.Length > 0 && host.All(IsHostNameCharacter);
+        return isAddress || isName;
+    }
+
+    private static bool IsHostNameCharacter(char character) =>
+        char.IsAsciiLetterOrDigit(character) || character is '.' or '-' or '_';
 }

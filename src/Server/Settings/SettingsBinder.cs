@@ -16,13 +16,20 @@ internal static class SettingsBinder
             .OrderBy(static setting => setting.Key, StringComparer.OrdinalIgnoreCase);
         foreach ((string name, string? value) in settings)
         {
-            Bind(name, value, sections);
+            BindSetting(name, value, sections);
         }
 
         foreach ((string section, object options) in sections)
         {
             List<ValidationResult> errors = [];
-            if (!Validator.TryValidateObject(options, new(options), errors, validateAllProperties: true))
+            if (
+                !Validator.TryValidateObject(
+                    options,
+                    new ValidationContext(options),
+                    errors,
+                    validateAllProperties: true
+                )
+            )
             {
                 throw Invalid($"{section}:{errors[0].MemberNames.First()}", errors[0].ErrorMessage);
             }
@@ -31,23 +38,35 @@ internal static class SettingsBinder
 
     // Binds one setting at a time, so that an error has the setting's full name. The binder's own messages lack it, or
     // quote the value, which can be a secret.
-    private static void Bind(string name, string? value, IReadOnlyDictionary<string, object> sections)
+    private static void BindSetting(string name, string? value, IReadOnlyDictionary<string, object> sections)
     {
-        if (name.Split(':', 2) is not [var section, var key] || !sections.TryGetValue(section, out object? options))
+        // A name is "section:property", or "section:property:index" for an item of a list.
+        string[] segments = name.Split(':', 3);
+        string section = segments[0];
+        if (segments.Length < 2 || !sections.TryGetValue(section, out object? options))
         {
             throw Unknown(name);
         }
 
-        // The binder would take any name as the index of a list, or set a member of a size. The name can be a secret.
-        if (key.Split(':', 2) is [var list, var index] && !index.All(char.IsAsciiDigit))
+        // The binder would accept any text as the index of a list, and would set a member such as ByteSize.Bytes.
+        string property = segments[1];
+        if (segments.Length == 3 && !segments[2].All(char.IsAsciiDigit))
         {
-            bool isSecret = section.Equals("Security", StringComparison.OrdinalIgnoreCase);
-            throw isSecret ? Invalid($"{section}:{list}", "It has no settings below it.") : Unknown(name);
+            // Below Security, the third segment may be a misplaced secret. So the error leaves it out.
+            if (section.Equals("Security", StringComparison.OrdinalIgnoreCase))
+            {
+                throw Invalid($"{section}:{property}", "It has no settings below it.");
+            }
+
+            throw Unknown(name);
         }
 
+        string nameInSection = name[(section.Length + 1)..];
         try
         {
-            IConfiguration setting = new ConfigurationBuilder().AddInMemoryCollection([new(key, value)]).Build();
+            IConfiguration setting = new ConfigurationBuilder()
+                .AddInMemoryCollection([new(nameInSection, value)])
+                .Build();
             setting.Bind(options, static binder => binder.ErrorOnUnknownConfiguration = true);
         }
         catch (InvalidOperationException exception)

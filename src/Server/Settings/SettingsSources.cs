@@ -13,18 +13,20 @@ internal static class SettingsSources
         var builder = new ConfigurationBuilder();
         foreach (string folder in new[] { AppContext.BaseDirectory, Environment.CurrentDirectory })
         {
-            // Other programs can have sections in this file.
-            string shared = Path.Combine(folder, "appsettings.json");
-            if (File.Exists(shared))
+            // Unknown sections are allowed here, because other programs can share this file.
+            string appSettings = Path.Combine(folder, "appsettings.json");
+            if (File.Exists(appSettings))
             {
-                builder.AddInMemoryCollection(ValuesOf(ConfigFile.Read("This program", shared)));
+                builder.AddInMemoryCollection(ValuesOf(ConfigFile.Read("This program", appSettings)));
             }
         }
 
         if (path is not null)
         {
             IConfiguration file = ConfigFile.Read("--config", path);
-            if (file.GetChildren().FirstOrDefault(static section => !IsSection(section.Key)) is { } unknown)
+            IConfigurationSection? unknown = file.GetChildren()
+                .FirstOrDefault(static section => !IsSection(section.Key));
+            if (unknown is not null)
             {
                 throw new ConfigurationException(
                     $"{path} has the unknown section '{unknown.Key}'. Only Diststore and Logging are allowed."
@@ -50,10 +52,11 @@ internal static class SettingsSources
         foreach (string name in Environment.GetEnvironmentVariables().Keys)
         {
             string section = name.Split("__")[0];
-            bool isSimilar =
+            bool resemblesDiststore =
                 section.StartsWith("dis", StringComparison.OrdinalIgnoreCase)
                 && section.EndsWith("tore", StringComparison.OrdinalIgnoreCase);
-            if (isSimilar && section != name && !IsSection(section))
+            bool hasSection = section != name;
+            if (hasSection && resemblesDiststore && !IsSection(section))
             {
                 throw new ConfigurationException(
                     $"The environment variable {name} is misspelt. Settings begin with Diststore__."

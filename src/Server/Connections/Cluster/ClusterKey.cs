@@ -14,7 +14,7 @@ public enum PeerRole
     Gateway = 2,
 }
 
-/// <summary>How a process identifies itself when it opens a connection.</summary>
+/// <summary>The identity with which a process opens a connection.</summary>
 /// <param name="Role">Its role.</param>
 /// <param name="Name">Its name, at most <see cref="ClusterKey.MaxNameBytes"/> in UTF-8.</param>
 /// <param name="Key">The key of that role and name, 32 bytes.</param>
@@ -38,7 +38,8 @@ public static class ClusterKey
 
     /// <summary>The format of the setting for nodes, for messages.</summary>
     public const string Format =
-        "at least 16 characters, the same on every node; two keys with a comma between them while one replaces the other";
+        "at least 16 characters, the same on every node; "
+        + "two keys with a comma between them while one replaces the other";
 
     /// <summary>The format of the setting for gateways, for messages.</summary>
     public const string GatewayFormat = "what 'diststored --gateway-key NAME' prints";
@@ -68,19 +69,15 @@ public static class ClusterKey
         }
 
         PeerIdentity?[] identities = [.. keys.Select(ParseGatewayKey)];
-        return keys.Count <= MaxKeys && !identities.Contains(null) ? identities[0] : null;
+        bool isValid = keys.Count <= MaxKeys && !identities.Contains(null);
+        return isValid ? identities[0] : null;
     }
 
     /// <summary>Returns the text with which a gateway of that name is configured.</summary>
     public static string GatewayKey(IReadOnlyList<string> clusterKeys, string name)
     {
         ArgumentNullException.ThrowIfNull(clusterKeys);
-        return string.Join(
-            ',',
-            clusterKeys.Select(key =>
-                $"{GatewayPrefix}:{name}:{Base64Url.EncodeToString(Derive(key, PeerRole.Gateway, name))}"
-            )
-        );
+        return string.Join(',', clusterKeys.Select(clusterKey => FormatGatewayKey(clusterKey, name)));
     }
 
     /// <summary>Returns whether the text is a gateway's key.</summary>
@@ -99,6 +96,12 @@ public static class ClusterKey
             KeyBytes,
             info: Encoding.UTF8.GetBytes(role == PeerRole.Node ? "node" : $"gateway/{name}")
         );
+
+    private static string FormatGatewayKey(string clusterKey, string name)
+    {
+        byte[] key = Derive(clusterKey, PeerRole.Gateway, name);
+        return $"{GatewayPrefix}:{name}:{Base64Url.EncodeToString(key)}";
+    }
 
     private static PeerIdentity? ParseGatewayKey(string text)
     {

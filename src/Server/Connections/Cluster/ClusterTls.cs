@@ -10,9 +10,9 @@ using Orleans.Connections.Security;
 namespace Diststore.Server.Connections.Cluster;
 
 /// <summary>
-/// Encrypts connections inside the cluster. The server shows a self-signed certificate that its process has made. The
-/// client checks neither dates, names nor issuer: the <see cref="Handshake"/> proves the cluster key over the
-/// certificate's hash. This is the channel binding <c>tls-server-end-point</c> of RFC 5929.
+/// Encrypts connections inside the cluster. The server presents a self-signed certificate that its process has created.
+/// The client checks neither dates, names nor issuer. Instead, the <see cref="Handshake"/> includes the certificate's
+/// hash in its proof of the cluster key. This is the channel binding <c>tls-server-end-point</c> of RFC 5929.
 /// </summary>
 internal static class ClusterTls
 {
@@ -23,7 +23,7 @@ internal static class ClusterTls
     /// <summary>The SHA-256 of this process's certificate.</summary>
     public static byte[] OwnHash => Certificate.Value.TargetCertificate.GetCertHash(HashAlgorithmName.SHA256);
 
-    /// <summary>Returns the SHA-256 of the certificate that the server of a connection has shown.</summary>
+    /// <summary>Returns the SHA-256 of the certificate that the server of a connection has presented.</summary>
     public static byte[] ServerHash(ConnectionContext connection) =>
         connection.Features.Get<ITlsConnectionFeature>()!.RemoteCertificate!.GetCertHash(HashAlgorithmName.SHA256);
 
@@ -88,14 +88,11 @@ internal static class ClusterTls
     private static SslStreamCertificateContext CreateCertificate()
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        X509Certificate2 certificate = new CertificateRequest(
-            "CN=diststore",
-            key,
-            HashAlgorithmName.SHA256
-        ).CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.MaxValue);
+        var request = new CertificateRequest("CN=diststore", key, HashAlgorithmName.SHA256);
+        X509Certificate2 certificate = request.CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.MaxValue);
         if (OperatingSystem.IsWindows())
         {
-            // Its TLS cannot use a key that exists only in the memory of this process.
+            // TLS on Windows cannot use a key that exists only in the memory of this process.
             certificate = X509CertificateLoader.LoadPkcs12(certificate.Export(X509ContentType.Pkcs12), password: null);
         }
 

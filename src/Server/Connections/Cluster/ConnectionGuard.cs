@@ -8,7 +8,7 @@ namespace Diststore.Server.Connections.Cluster;
 
 /// <summary>
 /// Requires <see cref="ClusterTls"/> and then the <see cref="Handshake"/> on connections inside the cluster, before any
-/// other byte is read. Logs each problem of an address once a minute, and five of them at most. Thread-safe.
+/// other byte is read. Logs each problem of an address once a minute, up to five problems. Thread-safe.
 /// </summary>
 public sealed partial class ConnectionGuard
 {
@@ -24,8 +24,8 @@ public sealed partial class ConnectionGuard
     /// <summary>The maximum duration of a handshake. Orleans allows 5 s to open a connection.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(3);
 
-    private const int MaxLogged = 1000; // lines in a period; further problems are only counted
-    private const int MaxLoggedOfAddress = 5; // a problem can contain the peer's own text, which it can vary
+    private const int MaxLinesPerPeriod = 1000; // further problems are only counted
+    private const int MaxLinesPerAddress = 5; // a problem can contain the peer's own text, which it can vary
     private static readonly TimeSpan LogPeriod = TimeSpan.FromMinutes(1);
 
     private readonly string _clusterId;
@@ -36,8 +36,8 @@ public sealed partial class ConnectionGuard
     private readonly Lock _lock = new();
     private readonly List<OpeningConnection> _pending = []; // of clients, oldest first; guarded by _lock
 
-    // When it was last logged; guarded by _lock.
-    private readonly Dictionary<(IPAddress, string Problem), long> _logged = [];
+    // The timestamp at which each problem was logged. Guarded by _lock.
+    private readonly Dictionary<PeerProblem, long> _logged = [];
 
     /// <summary>Creates a guard for one process or node.</summary>
     /// <param name="clusterId">The name of the cluster.</param>
@@ -53,7 +53,9 @@ public sealed partial class ConnectionGuard
         EventRecorder? events = null
     )
     {
-        (_clusterId, _time, _logger) = (clusterId, time, logger);
+        _clusterId = clusterId;
+        _time = time;
+        _logger = logger;
         _events = events;
         _refused = meter?.CreateCounter<long>(
             "diststore.connections.refused",
@@ -68,10 +70,12 @@ public sealed partial class ConnectionGuard
         builder.Use(next =>
             async connection =>
             {
-                if (await OpenAsync(connection, next, LimitPending) is { } problem)
+                string? problem = await ServeAsync(connection, next, onOpening: AddPending);
+                if (problem is not null)
                 {
                     _refused?.Add(1, new KeyValuePair<string, object?>("port", port.ToString()));
-                    if (FirstOfPeriod(connection, problem) is { } address)
+                    IPAddress address = AddressOf(connection);
+                    if (TryMarkLogged(address, problem))
                     {
                         LogRefused(address, port, problem);
                         _events?.ConnectionRefused(address, problem);
@@ -106,9 +110,11 @@ public sealed partial class ConnectionGuard
         builder.Use(next =>
             async connection =>
             {
-                if (await OpenAsync(connection, next, static _ => { }) is { } problem)
+                string? problem = await ServeAsync(connection, next, onOpening: null);
+                if (problem is not null)
                 {
-                    if (FirstOfPeriod(connection, problem) is { } address)
+                    IPAddress address = AddressOf(connection);
+                    if (TryMarkLogged(address, problem))
                     {
                         LogNotConnected(address, problem);
                     }
@@ -131,51 +137,56 @@ public sealed partial class ConnectionGuard
     }
 
     // Serves a connection. Returns the reason if it could not be opened.
-    private async Task<string?> OpenAsync(
+    private async Task<string?> ServeAsync(
         ConnectionContext connection,
         ConnectionDelegate next,
-        Action<OpeningConnection> onOpening
+        Action<OpeningConnection>? onOpening
     )
     {
         using var opening = new OpeningConnection(connection, Timeout, _time);
-        onOpening(opening);
+        onOpening?.Invoke(opening);
         try
         {
             await next(connection);
         }
-        catch (Exception exception)
-            when (!opening.IsOpen
-                && exception is IOException or OperationCanceledException or ConnectionAbortedException
-            )
+        catch (Exception exception) when (!opening.IsOpen && IsConnectionError(exception))
         {
-            opening.Fail(
-                opening.Problem
-                    ?? (
-                        opening.Timeout.IsCancellationRequested
-                            ? $"did not complete the handshake within {Timeout.TotalSeconds} s"
-                        : exception is HandshakeException ? exception.Message
-                        : $"broke off the handshake: {exception.Message}"
-                    )
-            );
+            opening.Fail(opening.Problem ?? DescribeFailure(opening, exception));
         }
         finally
         {
-            Forget(opening);
+            RemovePending(opening);
         }
 
-        // The TLS middleware returns without an exception if its handshake fails.
-        return opening.IsOpen
-            ? null
-            : opening.Problem ?? "did not complete the TLS handshake: it did not wait, or has no cluster key";
+        if (opening.IsOpen)
+        {
+            return null;
+        }
+
+        // If the TLS handshake fails, its middleware returns without an exception. Then no problem is known yet.
+        return opening.Problem ?? "did not complete the TLS handshake: it did not wait, or has no cluster key";
+    }
+
+    private static bool IsConnectionError(Exception exception) =>
+        exception is IOException or OperationCanceledException or ConnectionAbortedException;
+
+    private static string DescribeFailure(OpeningConnection opening, Exception exception)
+    {
+        if (opening.Timeout.IsCancellationRequested)
+        {
+            return $"did not complete the handshake within {Timeout.TotalSeconds} s";
+        }
+
+        return exception is HandshakeException ? exception.Message : $"broke off the handshake: {exception.Message}";
     }
 
     private void Complete(OpeningConnection opening)
     {
         opening.Complete();
-        Forget(opening);
+        RemovePending(opening);
     }
 
-    private void LimitPending(OpeningConnection opening)
+    private void AddPending(OpeningConnection opening)
     {
         OpeningConnection? dropped = null;
         lock (_lock)
@@ -183,11 +194,12 @@ public sealed partial class ConnectionGuard
             _pending.Add(opening);
             if (_pending.Count > MaxPending)
             {
-                // The address with the most unfinished handshakes pays, so that a flood does not shut out others.
-                dropped = _pending
-                    .GroupBy(static one => AddressOf(one.Connection))
-                    .MaxBy(static group => group.Count())!
-                    .First();
+                // Drops a handshake of the address that has the most. So a flood from one address does not block
+                // others.
+                IEnumerable<OpeningConnection> ofBusiestAddress = _pending
+                    .GroupBy(static pending => AddressOf(pending.Connection))
+                    .MaxBy(static group => group.Count())!;
+                dropped = ofBusiestAddress.First();
                 dropped.Fail("had too many unfinished handshakes");
                 _pending.Remove(dropped);
             }
@@ -196,7 +208,7 @@ public sealed partial class ConnectionGuard
         dropped?.Connection.Abort(new ConnectionAbortedException("too many unfinished handshakes"));
     }
 
-    private void Forget(OpeningConnection opening)
+    private void RemovePending(OpeningConnection opening)
     {
         lock (_lock)
         {
@@ -204,23 +216,26 @@ public sealed partial class ConnectionGuard
         }
     }
 
-    // Returns the peer's address if this problem must be logged.
-    private IPAddress? FirstOfPeriod(ConnectionContext connection, string problem)
+    // Returns true if the caller must log the problem: it is new in this period, and no limit of lines is reached.
+    private bool TryMarkLogged(IPAddress address, string problem)
     {
-        IPAddress address = AddressOf(connection);
         lock (_lock)
         {
-            (IPAddress, string)[] old =
-            [
-                .. _logged
-                    .Where(entry => _time.GetElapsedTime(entry.Value) >= LogPeriod)
-                    .Select(static entry => entry.Key),
-            ];
-            Array.ForEach(old, entry => _logged.Remove(entry));
-            bool isFull =
-                _logged.Count == MaxLogged
-                || _logged.Keys.Count(entry => entry.Item1.Equals(address)) == MaxLoggedOfAddress;
-            return !isFull && _logged.TryAdd((address, problem), _time.GetTimestamp()) ? address : null;
+            foreach ((PeerProblem logged, long loggedAt) in _logged)
+            {
+                if (_time.GetElapsedTime(loggedAt) >= LogPeriod)
+                {
+                    _logged.Remove(logged);
+                }
+            }
+
+            int linesOfAddress = _logged.Keys.Count(logged => logged.Address.Equals(address));
+            if (_logged.Count == MaxLinesPerPeriod || linesOfAddress == MaxLinesPerAddress)
+            {
+                return false;
+            }
+
+            return _logged.TryAdd(new PeerProblem(address, problem), _time.GetTimestamp());
         }
     }
 
@@ -232,4 +247,6 @@ public sealed partial class ConnectionGuard
 
     [LoggerMessage(1101, LogLevel.Warning, "Cannot connect to {Address}: it {Reason}")]
     private partial void LogNotConnected(IPAddress address, string reason);
+
+    private readonly record struct PeerProblem(IPAddress Address, string Problem);
 }

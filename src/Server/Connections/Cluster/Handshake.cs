@@ -15,12 +15,12 @@ public enum ClusterPort
     /// <summary>The port for gateways.</summary>
     Gateway = 2,
 
-    /// <summary>The port for nodes that read or change the register.</summary>
+    /// <summary>The port for nodes that read or change the cluster metadata.</summary>
     Voter = 3,
 }
 
 /// <summary>A handshake failed.</summary>
-/// <param name="message">The reason; completes "The peer ...".</param>
+/// <param name="message">The reason, as the rest of a sentence that begins with "The peer".</param>
 /// <param name="inner">The error of the connection, if there is one.</param>
 public sealed class HandshakeException(string message, Exception? inner = null) : IOException(message, inner);
 
@@ -32,18 +32,20 @@ public sealed class HandshakeException(string message, Exception? inner = null) 
 /// server: nonce HMAC(K, "server" + T)
 /// client: HMAC(K, "client" + T)
 /// </code>
-/// T is the hello, the server's nonce, the cluster's name, and the hash of the server's certificate. So a process in
-/// the middle fails, because it has another certificate. A client without the key gets no reply.
+/// K is the key, and T the transcript: the hello, the server's nonce, the cluster's name, and the hash of the server's
+/// certificate. So a process in the middle fails, because it has another certificate. A client without the key gets no
+/// reply.
 /// </summary>
 internal static class Handshake
 {
-    /// <summary>The reason for a client whose first bytes are missing or foreign.</summary>
+    /// <summary>The reason for a client whose first bytes are missing or belong to another protocol.</summary>
     public const string NoHello = "sent no handshake: it did not wait, or has no cluster key";
 
     private const int HashBytes = SHA256.HashSizeInBytes;
     private const int NonceBytes = 32;
     private const int HeaderBytes = 6; // magic and length
-    private const int FixedBytes = 3 + NonceBytes + HashBytes; // port, role, length of the name
+    private const int NameOffset = 3; // after the header: one byte each for port, role and length of the name
+    private const int FixedBytes = NameOffset + NonceBytes + HashBytes; // a hello without header and name
 
     private static ReadOnlySpan<byte> Magic => "DSC1"u8;
 
@@ -58,7 +60,7 @@ internal static class Handshake
     )
     {
         const string NoReply = "closed the connection: it has another cluster key, or did not wait. See its log";
-        byte[] hello = WriteHello(port, identity);
+        byte[] hello = CreateHello(port, identity);
         await WriteAsync(transport.Output, hello, cancellationToken);
         byte[] reply = await ReadAsync(transport.Input, NonceBytes + HashBytes, NoReply, cancellationToken);
         byte[] transcript = [.. hello, .. reply.AsSpan(0, NonceBytes), .. context.Span];
@@ -84,16 +86,14 @@ internal static class Handshake
     {
         byte[] header = await ReadAsync(transport.Input, HeaderBytes, NoHello, cancellationToken);
         int length = BinaryPrimitives.ReadUInt16BigEndian(header.AsSpan(Magic.Length));
-        if (!header.AsSpan().StartsWith(Magic) || length is < FixedBytes or > FixedBytes + ClusterKey.MaxNameBytes)
+        bool isValidLength = length >= FixedBytes && length <= FixedBytes + ClusterKey.MaxNameBytes;
+        if (!header.AsSpan().StartsWith(Magic) || !isValidLength)
         {
             throw new HandshakeException(NoHello);
         }
 
-        byte[] hello =
-        [
-            .. header,
-            .. await ReadAsync(transport.Input, length, "broke off the handshake", cancellationToken),
-        ];
+        byte[] fields = await ReadAsync(transport.Input, length, "broke off the handshake", cancellationToken);
+        byte[] hello = [.. header, .. fields];
         (string name, ReadOnlyMemory<byte> key) = FindKey(hello, port, clusterKeys);
         byte[] nonce = RandomNumberGenerator.GetBytes(NonceBytes);
         byte[] transcript = [.. hello, .. nonce, .. context.Span];
@@ -101,17 +101,22 @@ internal static class Handshake
         const string NoProof =
             "broke off the handshake: it did not wait, its cluster has another name, or another process answers for it";
         byte[] proof = await ReadAsync(transport.Input, HashBytes, NoProof, cancellationToken);
-        return IsMac(key, "client"u8, transcript, proof) ? name : throw new HandshakeException(NoProof);
+        if (!IsMac(key, "client"u8, transcript, proof))
+        {
+            throw new HandshakeException(NoProof);
+        }
+
+        return name;
     }
 
-    /// <summary>Returns what both ends must agree on, besides the key.</summary>
+    /// <summary>Returns the end of the transcript: the cluster's name and the hash of the certificate.</summary>
     public static byte[] Context(string clusterId, ReadOnlySpan<byte> certificateHash)
     {
         byte[] name = Encoding.UTF8.GetBytes(clusterId);
         return [.. Length(name.Length), .. name, .. Length(certificateHash.Length), .. certificateHash];
     }
 
-    private static byte[] WriteHello(ClusterPort port, PeerIdentity identity)
+    private static byte[] CreateHello(ClusterPort port, PeerIdentity identity)
     {
         byte[] name = Encoding.UTF8.GetBytes(identity.Name);
         byte[] hello =
@@ -135,15 +140,18 @@ internal static class Handshake
     )
     {
         ReadOnlySpan<byte> fields = hello[HeaderBytes..];
+        byte sentPort = fields[0];
+        byte sentRole = fields[1];
+        int nameLength = fields[2];
         PeerRole role = port == ClusterPort.Gateway ? PeerRole.Gateway : PeerRole.Node;
-        if (fields[0] != (byte)port || fields[1] != (byte)role || fields.Length != FixedBytes + fields[2])
+        if (sentPort != (byte)port || sentRole != (byte)role || fields.Length != FixedBytes + nameLength)
         {
             throw new HandshakeException(
-                fields[1] == (byte)PeerRole.Gateway ? "has only a gateway's key" : "sent a handshake for another port"
+                sentRole == (byte)PeerRole.Gateway ? "has only a gateway's key" : "sent a handshake for another port"
             );
         }
 
-        string name = Encoding.UTF8.GetString(fields.Slice(3, fields[2]));
+        string name = Encoding.UTF8.GetString(fields.Slice(NameOffset, nameLength));
         foreach (string clusterKey in clusterKeys)
         {
             byte[] key = ClusterKey.Derive(clusterKey, role, name);

@@ -2,7 +2,9 @@ using Microsoft.AspNetCore.Connections;
 
 namespace Diststore.Server.Connections.Cluster;
 
-/// <summary>A connection until its handshakes are complete; a feature of it. It is aborted after a timeout.</summary>
+/// <summary>
+/// The state of a connection during its handshakes, stored in its features. Aborts the connection after a timeout.
+/// </summary>
 internal sealed class OpeningConnection : IDisposable
 {
     private readonly CancellationTokenSource _timeout;
@@ -25,16 +27,16 @@ internal sealed class OpeningConnection : IDisposable
     /// <summary>Cancelled when the connection has not been opened in time.</summary>
     public CancellationToken Timeout => _timeout.Token;
 
-    /// <summary>Whether all handshakes are complete.</summary>
+    /// <summary>True if all handshakes are complete.</summary>
     public bool IsOpen { get; private set; }
 
-    /// <summary>The reason why the peer was refused, if it is known. Completes "it ...".</summary>
+    /// <summary>The reason why the peer was refused, if known. The log prints it after the word "it".</summary>
     public string? Problem { get; private set; }
 
     /// <summary>Returns the feature of a connection that is being opened.</summary>
     public static OpeningConnection Of(ConnectionContext connection) => connection.Features.Get<OpeningConnection>()!;
 
-    /// <summary>Stores the reason why the connection is not opened. Completes "it ...".</summary>
+    /// <summary>Sets <see cref="Problem"/>.</summary>
     public void Fail(string problem) => Problem = problem;
 
     /// <summary>Ends the timeout, because the connection is open.</summary>

@@ -18,7 +18,7 @@ namespace Diststore.Server.Connections.Tls;
 /// </remarks>
 public sealed class CertificateFiles : WatchedFiles
 {
-    // Bytes of one file. A system's list of all public CAs has about 220 KiB.
+    // The maximum size of one file. A system's list of all public CAs has about 220 KiB.
     private const int MaxBytes = 512 * 1024;
 
     /// <summary>The remaining validity below which <see cref="Warnings"/> mentions a certificate.</summary>
@@ -33,32 +33,41 @@ public sealed class CertificateFiles : WatchedFiles
     private CertificateFiles(SettingFile certificate, SettingFile key, SettingFile? authorities, TimeProvider time)
         : base(authorities is null ? [certificate, key] : [certificate, key, authorities], key, MaxBytes)
     {
-        (_certificate, _key, _authorities, _time) = (certificate, key, authorities, time);
+        _certificate = certificate;
+        _key = key;
+        _authorities = authorities;
+        _time = time;
         LoadFirst();
     }
 
     /// <summary>The certificate with its key, and the intermediate certificates that are sent with it.</summary>
     public SslStreamCertificateContext Current => _loaded.Certificate;
 
-    /// <summary>Whether there are CAs to check peers with.</summary>
+    /// <summary>True if there are CAs to check peers with.</summary>
     public bool HasAuthorities => _authorities is not null;
 
     /// <summary>The time until the certificate expires; negative afterwards.</summary>
     public TimeSpan Remaining => Current.TargetCertificate.NotAfter.ToUniversalTime() - _time.GetUtcNow().UtcDateTime;
 
     /// <inheritdoc/>
-    public override IReadOnlyList<string> Warnings =>
-        Remaining >= ExpiryNotice
-            ? base.Warnings
-            :
-            [
-                .. base.Warnings,
-                $"the certificate of {Setting} {(Remaining < TimeSpan.Zero ? "expired" : "expires")} on {LastDay}",
-            ];
+    public override IReadOnlyList<string> Warnings
+    {
+        get
+        {
+            if (Remaining >= ExpiryNotice)
+            {
+                return base.Warnings;
+            }
 
-    internal override string Description => $"new connections use the new certificate, which is valid until {LastDay}";
+            string verb = Remaining < TimeSpan.Zero ? "expired" : "expires";
+            return [.. base.Warnings, $"the certificate of {Setting} {verb} on {ExpiryDate}"];
+        }
+    }
 
-    private string LastDay => Date(Current.TargetCertificate.NotAfter);
+    internal override string Description =>
+        $"new connections use the new certificate, which is valid until {ExpiryDate}";
+
+    private string ExpiryDate => FormatDate(Current.TargetCertificate.NotAfter);
 
     /// <summary>Opens the files. An expired certificate is accepted, because the process has no better one.</summary>
     /// <param name="certificate">The certificate. Its intermediate certificates can follow it.</param>
@@ -82,11 +91,20 @@ public sealed class CertificateFiles : WatchedFiles
     /// <param name="certificate">The peer's certificate, or <see langword="null"/> if it sent none.</param>
     /// <param name="received">The callback's chain. It has the intermediate certificates that the peer sent.</param>
     /// <returns>The reason to refuse the peer, without a final period, or <see langword="null"/>.</returns>
-    public string? FindPeerProblem(X509Certificate? certificate, X509Chain? received) =>
-        _loaded.Authorities is not { } authorities ? throw new InvalidOperationException($"{Setting} has no CAs.")
-        : certificate is X509Certificate2 peer
-            ? PeerCertificate.FindProblem(peer, received?.ChainPolicy, authorities, _time.GetUtcNow())
-        : "it sent no certificate";
+    public string? FindPeerProblem(X509Certificate? certificate, X509Chain? received)
+    {
+        if (_loaded.Authorities is not { } authorities)
+        {
+            throw new InvalidOperationException($"{Setting} has no CAs.");
+        }
+
+        if (certificate is not X509Certificate2 peer)
+        {
+            return "it sent no certificate";
+        }
+
+        return PeerCertificate.FindProblem(peer, received?.ChainPolicy, authorities, _time.GetUtcNow());
+    }
 
     /// <summary>Adds the metrics of the certificate to those of a node.</summary>
     internal void Observe(IMeterFactory meters, string node)
@@ -109,16 +127,18 @@ public sealed class CertificateFiles : WatchedFiles
 
     private protected override void Load(string[] texts)
     {
-        bool isFirst = _loaded is null;
-        X509Certificate2Collection sent = Certificates(_certificate, texts[0]);
-        X509Certificate2 own = OwnCertificate(texts[0], texts[1]);
+        bool isFirstLoad = _loaded is null;
+        string certificatePem = texts[0];
+        string keyPem = texts[1];
+        X509Certificate2Collection chain = ParseCertificates(_certificate, certificatePem);
+        X509Certificate2 own = ParseCertificateWithKey(certificatePem, keyPem);
         DateTime now = _time.GetUtcNow().UtcDateTime;
-        if (!isFirst && own.NotAfter.ToUniversalTime() <= now)
+        if (!isFirstLoad && own.NotAfter.ToUniversalTime() <= now)
         {
-            throw Invalid(_certificate, $"which expired on {Date(own.NotAfter)}");
+            throw Invalid(_certificate, $"which expired on {FormatDate(own.NotAfter)}");
         }
 
-        if (!isFirst && own.NotBefore.ToUniversalTime() > now)
+        if (!isFirstLoad && own.NotBefore.ToUniversalTime() > now)
         {
             throw Invalid(
                 _certificate,
@@ -126,16 +146,25 @@ public sealed class CertificateFiles : WatchedFiles
             );
         }
 
-        X509Certificate2Collection? authorities = _authorities is null ? null : Certificates(_authorities, texts[2]);
-        _loaded =
-            authorities?.Any(static authority =>
-                authority.SubjectName.RawData.AsSpan().SequenceEqual(authority.IssuerName.RawData)
-            ) == false
-                ? throw Invalid(_authorities!, "which has no self-signed CA certificate")
-                : new Loaded(WithChain(own, [.. sent.Skip(1)]), authorities);
+        X509Certificate2Collection? authorities = null;
+        if (_authorities is not null)
+        {
+            string authoritiesPem = texts[2];
+            authorities = ParseCertificates(_authorities, authoritiesPem);
+            if (!authorities.Any(IsSelfSigned))
+            {
+                throw Invalid(_authorities, "which has no self-signed CA certificate");
+            }
+        }
+
+        X509Certificate2Collection intermediates = [.. chain.Skip(1)];
+        _loaded = new Loaded(WithChain(own, intermediates), authorities);
     }
 
-    private static string Date(DateTime time) =>
+    private static bool IsSelfSigned(X509Certificate2 certificate) =>
+        certificate.SubjectName.RawData.AsSpan().SequenceEqual(certificate.IssuerName.RawData);
+
+    private static string FormatDate(DateTime time) =>
         time.ToUniversalTime().ToString("yyyy-MM-dd", CultureInfo.InvariantCulture);
 
     private SslStreamCertificateContext WithChain(X509Certificate2 own, X509Certificate2Collection intermediates)
@@ -150,7 +179,7 @@ public sealed class CertificateFiles : WatchedFiles
         }
     }
 
-    private static X509Certificate2Collection Certificates(SettingFile file, string text)
+    private static X509Certificate2Collection ParseCertificates(SettingFile file, string text)
     {
         var certificates = new X509Certificate2Collection();
         try
@@ -162,10 +191,15 @@ public sealed class CertificateFiles : WatchedFiles
             throw Invalid(file, "which has a damaged certificate");
         }
 
-        return certificates.Count > 0 ? certificates : throw Invalid(file, "which has no certificate in PEM format");
+        if (certificates.Count == 0)
+        {
+            throw Invalid(file, "which has no certificate in PEM format");
+        }
+
+        return certificates;
     }
 
-    private X509Certificate2 OwnCertificate(string certificate, string key)
+    private X509Certificate2 ParseCertificateWithKey(string certificate, string key)
     {
         try
         {
@@ -173,11 +207,14 @@ public sealed class CertificateFiles : WatchedFiles
         }
         catch (Exception exception) when (exception is CryptographicException or ArgumentException)
         {
+            if (key.Contains("BEGIN ENCRYPTED", StringComparison.Ordinal))
+            {
+                throw Invalid(_key, "which has a passphrase; remove it and protect the file instead");
+            }
+
             throw Invalid(
                 _key,
-                key.Contains("BEGIN ENCRYPTED", StringComparison.Ordinal)
-                    ? "which has a passphrase; remove it and protect the file instead"
-                    : $"which has no key in PEM format that fits the first certificate of {_certificate.Path}"
+                $"which has no key in PEM format that fits the first certificate of {_certificate.Path}"
             );
         }
     }

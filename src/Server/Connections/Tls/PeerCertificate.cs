@@ -21,33 +21,46 @@ internal static class PeerCertificate
         chain.ChainPolicy.CustomTrustStore.AddRange(authorities);
         chain.ChainPolicy.ExtraStore.AddRange(received?.ExtraStore ?? []);
 
-        // The handshake's purpose: a server's certificate is for servers, a client's for clients.
+        // Requires the key usage that the handshake asks for: server or client authentication.
         foreach (Oid purpose in received?.ApplicationPolicy ?? [])
         {
             chain.ChainPolicy.ApplicationPolicy.Add(purpose);
         }
 
         bool isTrusted = chain.Build(certificate);
-        string? problem = isTrusted
-            ? null
-            : Describe(
-                chain.ChainStatus.Aggregate(X509ChainStatusFlags.NoError, static (all, one) => all | one.Status)
-            );
+        string? problem = isTrusted ? null : DescribeProblem(chain);
         foreach (X509ChainElement element in chain.ChainElements)
         {
             element.Certificate.Dispose();
         }
 
-        return problem is null ? null : $"its certificate ({Name(certificate)}) {problem}";
+        return problem is null ? null : $"its certificate ({PrintableSubject(certificate)}) {problem}";
     }
 
-    private static string Describe(X509ChainStatusFlags status) =>
-        (status & (X509ChainStatusFlags.PartialChain | X509ChainStatusFlags.UntrustedRoot)) != 0
-            ? "was not issued by a known CA"
-        : (status & X509ChainStatusFlags.NotTimeValid) != 0 ? "has expired or is not valid yet"
-        : $"is invalid: {status}";
+    private static string DescribeProblem(X509Chain chain)
+    {
+        X509ChainStatusFlags status = X509ChainStatusFlags.NoError;
+        foreach (X509ChainStatus chainStatus in chain.ChainStatus)
+        {
+            status |= chainStatus.Status;
+        }
 
-    // The name is the peer's own text, so it could forge lines of the log.
-    private static string Name(X509Certificate2 certificate) =>
-        string.Concat(certificate.Subject.Take(MaxNameLength).Select(static c => c is >= ' ' and <= '~' ? c : '?'));
+        if (status.HasFlag(X509ChainStatusFlags.PartialChain) || status.HasFlag(X509ChainStatusFlags.UntrustedRoot))
+        {
+            return "was not issued by a known CA";
+        }
+
+        if (status.HasFlag(X509ChainStatusFlags.NotTimeValid))
+        {
+            return "has expired or is not valid yet";
+        }
+
+        return $"is invalid: {status}";
+    }
+
+    // The peer chooses its subject. With control characters in it, the peer could forge lines of the log.
+    private static string PrintableSubject(X509Certificate2 certificate) =>
+        string.Concat(certificate.Subject.Take(MaxNameLength).Select(ToPrintable));
+
+    private static char ToPrintable(char character) => char.IsBetween(character, ' ', '~') ? character : '?';
 }

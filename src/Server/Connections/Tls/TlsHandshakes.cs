@@ -26,12 +26,13 @@ public static class TlsHandshakes
             // A resumed session has the client's certificate, but not the intermediate ones, so the check would fail.
             AllowTlsResume = !files.HasAuthorities,
             CertificateChainPolicy = OfflinePolicy(),
-            RemoteCertificateValidationCallback = files.HasAuthorities ? Check(files, onRefused) : null,
+            RemoteCertificateValidationCallback = files.HasAuthorities ? CreateValidator(files, onRefused) : null,
         };
     }
 
     /// <summary>
-    /// Returns a policy without downloads. The framework builds a chain from a peer's certificate before any callback.
+    /// Returns a policy without downloads. The framework builds the chain of a peer's certificate before any callback
+    /// runs. So with the default policy, a peer could make this process download from a URL.
     /// </summary>
     public static X509ChainPolicy OfflinePolicy() =>
         new()
@@ -41,7 +42,10 @@ public static class TlsHandshakes
             DisableCertificateDownloads = true,
         };
 
-    private static RemoteCertificateValidationCallback Check(CertificateFiles files, Action<string> onRefused) =>
+    private static RemoteCertificateValidationCallback CreateValidator(
+        CertificateFiles files,
+        Action<string> onRefused
+    ) =>
         (_, certificate, chain, _) =>
         {
             if (files.FindPeerProblem(certificate, chain) is not { } problem)

@@ -14,7 +14,7 @@ internal sealed partial class TlsRefusals(TimeProvider time, ILogger<TlsRefusals
 
     public void Log(EndPoint? client, string problem)
     {
-        // All clients share one line.
+        // The limit is for all clients together, so it gets no address.
         if (_refusals.TryAdmit(IPAddress.None, out _))
         {
             LogRefused(client, problem);

@@ -3,7 +3,7 @@ using System.Text;
 namespace Diststore.Server.Redis.Protocol;
 
 /// <summary>
-/// The texts of errors. Clients decide by the first word, and some by the rest, so those of Redis are kept.
+/// The texts of errors. Clients parse the first word and sometimes the rest, so the texts match those of Redis.
 /// </summary>
 internal static class Errors
 {
@@ -32,6 +32,7 @@ internal static class Errors
         "ERR the values and replies of this command come to more than 4 MiB; use several commands";
 
     private const int MaxQuotedBytes = 128;
+    private const int MaxQuotedArguments = 4;
 
     public static string NothingDone(string? reason) => $"LOADING nothing was done: {reason}";
 
@@ -40,16 +41,23 @@ internal static class Errors
     /// <summary>Returns the reason in an error of <see cref="NothingDone"/> or <see cref="Unknown"/>.</summary>
     public static string ReasonOf(string error) => error.Split(": ", 2)[^1];
 
-    /// <summary>Returns the error for an exception. That is a bug.</summary>
+    /// <summary>Returns the error for an unexpected exception.</summary>
     public static string Internal(Exception exception) =>
         $"ERR internal error: {exception.GetType().Name}: {exception.Message}";
 
-    /// <summary>Returns the error that a reply is, or null.</summary>
-    public static string? In(ReadOnlySpan<byte> reply) =>
-        reply is [(byte)'-', .. var text, _, _] ? Encoding.UTF8.GetString(text) : null;
+    /// <summary>Returns the text of an error reply, or null for any other reply.</summary>
+    public static string? In(ReadOnlySpan<byte> reply)
+    {
+        // An error reply is "-", the text, and "\r\n".
+        bool isError = reply.Length >= 3 && reply[0] == '-';
+        return isError ? Encoding.UTF8.GetString(reply[1..^2]) : null;
+    }
 
     /// <summary>Returns whether an error says that the cluster has failed, and not the command.</summary>
-    public static bool IsFailure(string? error) => error?.Split(' ', 2)[0] is "LOADING" or "UNKNOWN";
+    public static bool IsFailure(string? error) => CodeOf(error) is "LOADING" or "UNKNOWN";
+
+    /// <summary>Returns the first word of an error, or null if there is no error.</summary>
+    public static string? CodeOf(string? error) => error?.Split(' ', 2)[0];
 
     /// <summary>Returns whether a later attempt can succeed without an operator.</summary>
     public static bool IsTemporary(string? error) =>
@@ -57,12 +65,18 @@ internal static class Errors
 
     public static string Arity(string command) => $"ERR wrong number of arguments for '{command}' command";
 
-    public static string UnknownCommand(byte[][] arguments) =>
-        $"ERR unknown command '{Quote(arguments[0])}', with args beginning with: "
-        + string.Concat(arguments.Skip(1).Take(4).Select(static argument => $"'{Quote(argument)}' "));
+    public static string UnknownCommand(byte[][] arguments)
+    {
+        IEnumerable<byte[]> firstArguments = arguments.Skip(1).Take(MaxQuotedArguments);
+        string quoted = string.Concat(firstArguments.Select(static argument => $"'{Quote(argument)}' "));
+        return $"ERR unknown command '{Quote(arguments[0])}', with args beginning with: {quoted}";
+    }
 
-    public static string UnknownSubcommand(byte[][] arguments) =>
-        $"ERR unknown subcommand '{Quote(arguments[1])}' or wrong number of arguments for '{Quote(arguments[0]).ToLowerInvariant()}' command";
+    public static string UnknownSubcommand(byte[][] arguments)
+    {
+        string command = Quote(arguments[0]).ToLowerInvariant();
+        return $"ERR unknown subcommand '{Quote(arguments[1])}' or wrong number of arguments for '{command}' command";
+    }
 
     /// <summary>Returns the beginning of an argument as text.</summary>
     public static string Quote(byte[] argument) =>

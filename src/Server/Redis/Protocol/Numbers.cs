@@ -10,54 +10,92 @@ internal static class Numbers
     private const int MaxIntegerBytes = 20; // otherwise a value of four million zeros would be read to its end
     private const int MaxFloatBytes = 512;
     private const int MaxDecimals = 17;
-    private const NumberStyles Float =
+    private const double MaxDecimalSum = 1e28;
+    private const NumberStyles FloatStyles =
         NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
 
     /// <summary>Parses a signed 64-bit integer. Rejects a plus sign, blanks, leading zeros and -0.</summary>
-    public static bool TryParse(ReadOnlySpan<byte> text, out long number) =>
-        Utf8Parser.TryParse(text[..Math.Min(text.Length, MaxIntegerBytes)], out number, out int read)
-        && read == text.Length
-        && text is [(byte)'0'] or [>= (byte)'1', ..] or [(byte)'-', >= (byte)'1', ..];
+    public static bool TryParse(ReadOnlySpan<byte> text, out long number)
+    {
+        ReadOnlySpan<byte> limited = text[..Math.Min(text.Length, MaxIntegerBytes)];
+        if (!Utf8Parser.TryParse(limited, out number, out int read) || read != text.Length)
+        {
+            return false;
+        }
+
+        if (text.SequenceEqual("0"u8))
+        {
+            return true;
+        }
+
+        byte firstDigit = text[0] == '-' ? text[1] : text[0];
+        return char.IsBetween((char)firstDigit, '1', '9');
+    }
 
     /// <summary>Adds two integers. Returns the error, or null.</summary>
     public static string? TryAdd(long left, long right, out long sum)
     {
         sum = unchecked(left + right);
-        return sum == (Int128)left + right ? null : "ERR increment or decrement would overflow";
+        Int128 exactSum = (Int128)left + right;
+        return sum == exactSum ? null : "ERR increment or decrement would overflow";
     }
 
     /// <summary>Adds two numbers with fractions. Returns the error, or null.</summary>
     public static string? TryAdd(ReadOnlySpan<byte> left, ReadOnlySpan<byte> right, out byte[] sum)
     {
         sum = [];
-        if (ParseFloat(left) is not { } a || ParseFloat(right) is not { } b)
+        if (ParseFloat(left) is not { } leftValue || ParseFloat(right) is not { } rightValue)
         {
             return Errors.NoFloat;
         }
 
-        if (!double.IsFinite(a + b))
+        if (!double.IsFinite(leftValue + rightValue))
         {
             return "ERR increment would produce NaN or Infinity";
         }
 
-        // Redis has 80-bit numbers and prints 17 decimals, so that 0.1 + 0.2 is 0.3. Decimal numbers give the same for
-        // usual values.
-        sum = Encoding.ASCII.GetBytes(
-            Math.Abs(a) + Math.Abs(b) < 1e28
-            && decimal.TryParse(left, Float, CultureInfo.InvariantCulture, out decimal x)
-            && decimal.TryParse(right, Float, CultureInfo.InvariantCulture, out decimal y)
-                ? Math.Round(x + y, MaxDecimals).ToString("0.#################", CultureInfo.InvariantCulture)
-                : (a + b).ToString("F0", CultureInfo.InvariantCulture)
-        );
+        // Redis adds 80-bit floats and prints 17 decimals, so 0.1 + 0.2 is 0.3. The type decimal gives the same result
+        // for common values. Values that are too large for it have no fraction.
+        string text;
+        bool fitsDecimal = Math.Abs(leftValue) + Math.Abs(rightValue) < MaxDecimalSum;
+        if (
+            fitsDecimal
+            && TryParseDecimal(left, out decimal exactLeft)
+            && TryParseDecimal(right, out decimal exactRight)
+        )
+        {
+            decimal rounded = Math.Round(exactLeft + exactRight, MaxDecimals);
+            text = rounded.ToString("0.#################", CultureInfo.InvariantCulture);
+        }
+        else
+        {
+            text = (leftValue + rightValue).ToString("F0", CultureInfo.InvariantCulture);
+        }
+
+        sum = Encoding.ASCII.GetBytes(text);
         return null;
     }
 
-    /// <summary>Parses a number with a fraction, or an infinity. Returns null for another text.</summary>
-    public static double? ParseFloat(ReadOnlySpan<byte> text) =>
-        text.Length > MaxFloatBytes || text.ContainsAny(" \0"u8) ? null
-        : Ascii.EqualsIgnoreCase(text is [(byte)'+' or (byte)'-', .. var rest] ? rest : text, "inf"u8)
-            ? (text[0] == '-' ? double.NegativeInfinity : double.PositiveInfinity)
-        : double.TryParse(text, Float, CultureInfo.InvariantCulture, out double number) && !double.IsNaN(number)
-            ? number
-        : null;
+    /// <summary>Parses a number with a fraction, or an infinity. Returns null for any other text.</summary>
+    public static double? ParseFloat(ReadOnlySpan<byte> text)
+    {
+        if (text.Length > MaxFloatBytes || text.ContainsAny(" \0"u8))
+        {
+            return null;
+        }
+
+        bool isNegative = text.StartsWith("-"u8);
+        bool hasSign = isNegative || text.StartsWith("+"u8);
+        ReadOnlySpan<byte> unsigned = hasSign ? text[1..] : text;
+        if (Ascii.EqualsIgnoreCase(unsigned, "inf"u8))
+        {
+            return isNegative ? double.NegativeInfinity : double.PositiveInfinity;
+        }
+
+        bool isParsed = double.TryParse(text, FloatStyles, CultureInfo.InvariantCulture, out double number);
+        return isParsed && !double.IsNaN(number) ? number : null;
+    }
+
+    private static bool TryParseDecimal(ReadOnlySpan<byte> text, out decimal number) =>
+        decimal.TryParse(text, FloatStyles, CultureInfo.InvariantCulture, out number);
 }

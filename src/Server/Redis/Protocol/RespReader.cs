@@ -8,9 +8,9 @@ namespace Diststore.Server.Redis.Protocol;
 /// <summary>A command as a client sent it.</summary>
 /// <param name="Arguments">The name and the arguments; empty if there is an error.</param>
 /// <param name="SizeBytes">The approximate memory of the arguments.</param>
-/// <param name="Error">Why it was not read, as the text of the reply.</param>
+/// <param name="Error">The error for the client, if the command could not be read.</param>
 /// <param name="ErrorCloses">
-/// Whether an error ends the connection: the command is inline, or the rest cannot be read.
+/// True if an error closes the connection. That applies to inline commands, protocol errors and a lack of memory.
 /// </param>
 /// <param name="SkippedName">The name of a command that was skipped, in upper case, if it was read.</param>
 internal readonly record struct RespRequest(
@@ -27,7 +27,9 @@ internal readonly record struct RespRequest(
 /// skipped. Not thread-safe.
 /// </summary>
 /// <param name="maxValueBytes">The maximum length of a value.</param>
-/// <param name="tryHold">Returns whether the current command may have so many bytes.</param>
+/// <param name="tryHold">
+/// Reserves memory for the current command, given its total bytes. Returns false if there is none.
+/// </param>
 internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
 {
     /// <summary>
@@ -35,36 +37,46 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
     /// </summary>
     public const int MaxLineBytes = 16 * 1024;
 
-    private const int FirstValueBytes = 16 * 1024;
-    private const int FirstArguments = 16;
+    private const int InitialArgumentBytes = 16 * 1024;
+    private const int InitialArgumentCount = 16;
+    private const int LineEndBytes = 2;
+    private const byte NoQuote = 0;
 
-    // For the name, keys and options beside a value of the largest size.
-    private readonly int _maxBytes = Math.Max(maxValueBytes, Command.MaxBytes) + (64 * 1024);
+    // A command with a value of the largest size needs room for its name, keys and options too.
+    private const int ExtraCommandBytes = 64 * 1024;
 
-    private ArrayBufferWriter<byte>? _line; // the beginning of a line that has not ended
+    private readonly int _maxArgumentBytes = Math.Max(maxValueBytes, Command.MaxBytes);
+
+    private ArrayBufferWriter<byte>? _partialLine; // the beginning of a line whose end has not arrived
     private byte[][] _arguments = [];
-    private int _announced; // arguments of the current command; 0 between commands
-    private int _count; // complete arguments
-    private int _length; // of the current argument
-    private long _left; // bytes of the current argument and its line end; 0 before its header
+    private int _announcedArguments; // of the current command; 0 between commands
+    private int _completeArguments;
+    private int _argumentLength; // of the current argument
+    private long _missingBytes; // of the current argument and its line end; 0 before its header
     private string? _error; // set while the command is skipped
     private string? _skippedName;
 
-    /// <summary>Whether the client has authenticated, or need not.</summary>
+    /// <summary>True if the client has authenticated, or needs no token.</summary>
     public bool IsTrusted { get; set; }
 
     /// <summary>The memory of the incomplete command, in bytes.</summary>
     public int HeldBytes { get; private set; }
 
-    /// <summary>Reads up to the end of the next command. Returns null if the input ends before. Never throws.</summary>
+    private int MaxCommandBytes => _maxArgumentBytes + ExtraCommandBytes;
+
+    private bool IsSkipping => _error is not null;
+
+    private static ReadOnlySpan<byte> Blanks => " \t\r"u8;
+
+    /// <summary>Reads up to the end of the next command. Returns null if the input ends first. Never throws.</summary>
     public RespRequest? Read(ref ReadOnlySpan<byte> input)
     {
         while (!input.IsEmpty)
         {
-            if ((_left > 0 ? ReadArgument(ref input) : ReadLine(ref input)) is { } request)
+            RespRequest? request = _missingBytes > 0 ? ReadArgument(ref input) : ReadLine(ref input);
+            if (request is not null)
             {
-                (_arguments, _announced, _count, _error, HeldBytes) = ([], 0, 0, null, 0);
-                _skippedName = null;
+                ResetCommand();
                 return request;
             }
         }
@@ -72,81 +84,108 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
         return null;
     }
 
-    private static RespRequest Broken(string problem) =>
-        new([], 0, $"ERR Protocol error: {problem}", ErrorCloses: true);
+    private static RespRequest ProtocolError(string problem) =>
+        new(Arguments: [], SizeBytes: 0, $"ERR Protocol error: {problem}", ErrorCloses: true);
+
+    private void ResetCommand()
+    {
+        _arguments = [];
+        _announcedArguments = 0;
+        _completeArguments = 0;
+        _error = null;
+        _skippedName = null;
+        HeldBytes = 0;
+    }
 
     private RespRequest? ReadLine(ref ReadOnlySpan<byte> input)
     {
         int end = input.IndexOf((byte)'\n');
-        ReadOnlySpan<byte> line = end < 0 ? input : input[..end];
-        input = end < 0 ? [] : input[(end + 1)..];
-        if (line.Length + (_line?.WrittenCount ?? 0) > MaxLineBytes)
+        bool isComplete = end >= 0;
+        ReadOnlySpan<byte> line = isComplete ? input[..end] : input;
+        input = isComplete ? input[(end + 1)..] : [];
+        int earlierBytes = _partialLine?.WrittenCount ?? 0;
+        if (earlierBytes + line.Length > MaxLineBytes)
         {
-            return Broken("too big inline request");
+            return ProtocolError("too big inline request");
         }
 
-        if (end < 0 || _line is not null)
+        if (!isComplete)
         {
-            (_line ??= new()).Write(line);
-            if (end < 0)
-            {
-                return null;
-            }
-
-            line = _line.WrittenSpan;
-            _line = null;
+            _partialLine ??= new ArrayBufferWriter<byte>();
+            _partialLine.Write(line);
+            return null;
         }
 
-        line = line.EndsWith("\r"u8) ? line[..^1] : line;
-        return _announced > 0 ? BeginArgument(line)
-            : line.StartsWith("*"u8) ? BeginCommand(line[1..])
-            : ReadInline(line);
+        if (_partialLine is not null)
+        {
+            _partialLine.Write(line);
+            line = _partialLine.WrittenSpan;
+            _partialLine = null;
+        }
+
+        if (line.EndsWith("\r"u8))
+        {
+            line = line[..^1];
+        }
+
+        if (_announcedArguments > 0)
+        {
+            return BeginArgument(line);
+        }
+
+        return line.StartsWith("*"u8) ? BeginCommand(line[1..]) : ReadInline(line);
     }
 
     private RespRequest? BeginCommand(ReadOnlySpan<byte> digits)
     {
         if (!Numbers.TryParse(digits, out long count) || count > int.MaxValue)
         {
-            return Broken("invalid multibulk length");
+            return ProtocolError("invalid multibulk length");
         }
 
-        _announced = (int)Math.Max(count, 0); // Redis ignores an empty command
-        _arguments = new byte[Math.Min(_announced, FirstArguments)][];
+        _announcedArguments = (int)Math.Max(count, 0); // Redis ignores an empty command
+        _arguments = new byte[Math.Min(_announcedArguments, InitialArgumentCount)][];
         return null;
     }
 
     private RespRequest? BeginArgument(ReadOnlySpan<byte> line)
     {
-        if (!line.StartsWith("$"u8) || !Numbers.TryParse(line[1..], out long length) || length is < 0 or > int.MaxValue)
+        if (!line.StartsWith("$"u8))
         {
-            return Broken(
-                line.StartsWith("$"u8)
-                    ? "invalid bulk length"
-                    : $"expected '$', got '{(line.IsEmpty ? ' ' : (char)line[0])}'"
-            );
+            char found = line.IsEmpty ? ' ' : (char)line[0];
+            return ProtocolError($"expected '$', got '{found}'");
         }
 
-        (_length, _left) = ((int)length, length + 2);
-        long total = HeldBytes + Command.ArgumentOverheadBytes + length;
-        if (!IsTrusted && total > MaxLineBytes)
+        if (!Numbers.TryParse(line[1..], out long length) || length < 0 || length > int.MaxValue)
         {
-            return Broken("unauthenticated bulk length");
+            return ProtocolError("invalid bulk length");
         }
 
-        if (total > _maxBytes || length > Math.Max(maxValueBytes, Command.MaxBytes))
+        _argumentLength = (int)length;
+        _missingBytes = length + LineEndBytes;
+        long commandBytes = HeldBytes + Command.ArgumentOverheadBytes + length;
+        if (!IsTrusted && commandBytes > MaxLineBytes)
+        {
+            return ProtocolError("unauthenticated bulk length");
+        }
+
+        if (commandBytes > MaxCommandBytes || length > _maxArgumentBytes)
         {
             Skip(
-                $"ERR the command is too large: a value may have {maxValueBytes} bytes (Limits:MaxValueBytes), and all arguments about {_maxBytes}"
+                $"ERR the command is too large: a value may have {maxValueBytes} bytes (Limits:MaxValueBytes), "
+                    + $"and all arguments about {MaxCommandBytes}"
             );
         }
 
-        if (TryGrow(Command.ArgumentOverheadBytes + Math.Min(_length, FirstValueBytes)))
+        int initialBytes = Math.Min(_argumentLength, InitialArgumentBytes);
+        if (TryReserve(Command.ArgumentOverheadBytes + initialBytes))
         {
-            Array.Resize(
-                ref _arguments,
-                _count < _arguments.Length ? _arguments.Length : Math.Min(_announced, 2 * _count)
-            );
-            _arguments[_count] = new byte[Math.Min(_length, FirstValueBytes)];
+            if (_completeArguments >= _arguments.Length)
+            {
+                Array.Resize(ref _arguments, Math.Min(_announcedArguments, 2 * _completeArguments));
+            }
+
+            _arguments[_completeArguments] = new byte[initialBytes];
         }
 
         return null;
@@ -154,99 +193,163 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
 
     private RespRequest? ReadArgument(ref ReadOnlySpan<byte> input)
     {
-        int taken = (int)Math.Min(_left, input.Length);
-        long filled = _length + 2L - _left;
-        if (_error is null && filled < _length)
+        int taken = (int)Math.Min(_missingBytes, input.Length);
+        long received = (long)_argumentLength + LineEndBytes - _missingBytes;
+        if (!IsSkipping && received < _argumentLength)
         {
-            ReadOnlySpan<byte> piece = input[..(int)Math.Min(taken, _length - filled)];
-            int capacity = _arguments[_count].Length,
-                needed = (int)filled + piece.Length;
-            int next = needed <= capacity ? capacity : (int)Math.Min(_length, Math.Max(needed, 4L * capacity));
-            if (next == capacity || TryGrow(next - capacity))
-            {
-                Array.Resize(ref _arguments[_count], next);
-                piece.CopyTo(_arguments[_count].AsSpan((int)filled));
-            }
+            int takenWithoutLineEnd = (int)Math.Min(taken, _argumentLength - received);
+            AppendToArgument(input[..takenWithoutLineEnd], offset: (int)received);
         }
 
         input = input[taken..];
-        _left -= taken;
-
-        // A command that was skipped for lack of memory may be WATCH or MULTI, without which the next ones must not
-        // run.
-        return _left == 0 && ++_count == _announced
-            ? new RespRequest(_arguments, HeldBytes, _error, ErrorCloses: _error == Errors.NoMemory, _skippedName)
-            : null;
-    }
-
-    private bool TryGrow(int bytes)
-    {
-        if (_error is null && !tryHold(HeldBytes + bytes))
+        _missingBytes -= taken;
+        if (_missingBytes > 0)
         {
-            Skip(Errors.NoMemory);
+            return null;
         }
 
-        HeldBytes += _error is null ? bytes : 0;
-        return _error is null;
+        _completeArguments++;
+        if (_completeArguments != _announcedArguments)
+        {
+            return null;
+        }
+
+        // A command that was skipped for lack of memory may be WATCH or MULTI. The next commands must not run without
+        // it, so that error closes the connection.
+        return new RespRequest(_arguments, HeldBytes, _error, ErrorCloses: _error == Errors.NoMemory, _skippedName);
+    }
+
+    // A full buffer grows to at least four times its size, but never beyond the length of the argument.
+    private void AppendToArgument(ReadOnlySpan<byte> piece, int offset)
+    {
+        int capacity = _arguments[_completeArguments].Length;
+        int needed = offset + piece.Length;
+        if (needed > capacity)
+        {
+            int newCapacity = (int)Math.Min(_argumentLength, Math.Max(needed, 4L * capacity));
+            if (!TryReserve(newCapacity - capacity))
+            {
+                return;
+            }
+
+            Array.Resize(ref _arguments[_completeArguments], newCapacity);
+        }
+
+        piece.CopyTo(_arguments[_completeArguments].AsSpan(offset));
+    }
+
+    // Reserves more memory for the current command. If there is none, the command is skipped.
+    private bool TryReserve(int bytes)
+    {
+        if (IsSkipping)
+        {
+            return false;
+        }
+
+        if (!tryHold(HeldBytes + bytes))
+        {
+            Skip(Errors.NoMemory);
+            return false;
+        }
+
+        HeldBytes += bytes;
+        return true;
     }
 
     private void Skip(string error)
     {
-        if (_error is null)
+        if (IsSkipping)
         {
-            _error = error;
-            _skippedName = _count > 0 ? Call.Option(_arguments[0]) : null;
-            _arguments = [];
-            HeldBytes = 0;
+            return;
         }
+
+        _error = error;
+        _skippedName = _completeArguments > 0 ? Call.Option(_arguments[0]) : null;
+        _arguments = [];
+        HeldBytes = 0;
     }
 
-    // Words with spaces between them. In double quotes, a backslash escapes as in C; in single quotes, it escapes only
-    // the quote.
+    // An inline command is a line of words with spaces between them.
     private static RespRequest? ReadInline(ReadOnlySpan<byte> line)
     {
         var words = new List<byte[]>();
         var word = new List<byte>();
-        while (!(line = line.TrimStart(" \t\r"u8)).IsEmpty)
+        line = line.TrimStart(Blanks);
+        while (!line.IsEmpty)
         {
-            byte quote = 0;
-            for (; !line.IsEmpty && (quote != 0 || line[0] is not ((byte)' ' or (byte)'\t')); line = line[1..])
+            if (!TryReadWord(ref line, word))
             {
-                if (quote == 0 ? line[0] is (byte)'"' or (byte)'\'' : line[0] == quote)
-                {
-                    quote = quote == 0 ? line[0] : (byte)0;
-                }
-                else
-                {
-                    bool isEscape =
-                        line is [(byte)'\\', byte next, ..] && (quote == '"' || (quote != 0 && next == quote));
-                    word.Add(isEscape ? Unescape(ref line) : line[0]);
-                }
-            }
-
-            if (quote != 0)
-            {
-                return Broken("unbalanced quotes in request");
+                return ProtocolError("unbalanced quotes in request");
             }
 
             words.Add([.. word]);
             word.Clear();
+            line = line.TrimStart(Blanks);
         }
 
-        return words.Count == 0
-            ? null
-            : new RespRequest(
-                [.. words],
-                words.Sum(static one => Command.ArgumentOverheadBytes + one.Length),
-                ErrorCloses: true
-            );
+        if (words.Count == 0)
+        {
+            return null;
+        }
+
+        int sizeBytes = words.Sum(static argument => Command.ArgumentOverheadBytes + argument.Length);
+        return new RespRequest([.. words], sizeBytes, ErrorCloses: true);
     }
 
-    // Leaves the line at the last byte of the escape.
+    // Moves one word from the line to the list, without its quotes. Returns false if a quote is not closed.
+    private static bool TryReadWord(ref ReadOnlySpan<byte> line, List<byte> word)
+    {
+        byte openQuote = NoQuote;
+        while (!line.IsEmpty)
+        {
+            byte current = line[0];
+            bool isQuoted = openQuote != NoQuote;
+            if (!isQuoted && (current == ' ' || current == '\t'))
+            {
+                break;
+            }
+
+            if (!isQuoted && (current == '"' || current == '\''))
+            {
+                openQuote = current;
+            }
+            else if (isQuoted && current == openQuote)
+            {
+                openQuote = NoQuote;
+            }
+            else if (isQuoted && BeginsWithEscape(line, openQuote))
+            {
+                word.Add(Unescape(ref line));
+            }
+            else
+            {
+                word.Add(current);
+            }
+
+            line = line[1..];
+        }
+
+        return openQuote == NoQuote;
+    }
+
+    // In double quotes, a backslash escapes as in C. In single quotes, it escapes only the quote.
+    private static bool BeginsWithEscape(ReadOnlySpan<byte> line, byte openQuote)
+    {
+        if (line.Length < 2 || line[0] != '\\')
+        {
+            return false;
+        }
+
+        return openQuote == '"' || line[1] == openQuote;
+    }
+
+    // Returns the byte that the escape sequence at the start of the line stands for. Advances the line to the last
+    // byte of that sequence.
     private static byte Unescape(ref ReadOnlySpan<byte> line)
     {
+        bool mayBeHex = line.Length >= 4 && line[1] == 'x';
         if (
-            line is [_, (byte)'x', _, _, ..]
+            mayBeHex
             && byte.TryParse(line[2..4], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out byte hex)
         )
         {
@@ -255,6 +358,14 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
         }
 
         line = line[1..];
-        return "nrtba"u8.IndexOf(line[0]) is >= 0 and int index ? "\n\r\t\b\a"u8[index] : line[0];
+        return (char)line[0] switch
+        {
+            'n' => (byte)'\n',
+            'r' => (byte)'\r',
+            't' => (byte)'\t',
+            'b' => (byte)'\b',
+            'a' => (byte)'\a',
+            _ => line[0],
+        };
     }
 }

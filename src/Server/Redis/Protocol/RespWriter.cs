@@ -8,13 +8,15 @@ namespace Diststore.Server.Redis.Protocol;
 internal sealed class RespWriter(int protocol = 2)
 {
     /// <summary>
-    /// A longer buffer is not kept for the next replies. Otherwise each idle connection could hold one.
+    /// The size of the largest buffer that is reused. Otherwise each idle connection could hold a huge buffer.
     /// </summary>
     public const int MaxKeptBytes = 16 * 1024;
 
-    private const int MaxHeaderBytes = 1 + 20 + 2;
+    private const int LineEndBytes = 2;
+    private const int MaxHeaderBytes = 1 + 20 + LineEndBytes; // the type, a 64-bit number and the line end
+    private const int InitialBytes = 2 * MaxHeaderBytes;
 
-    private ArrayBufferWriter<byte> _bytes = new(2 * MaxHeaderBytes);
+    private ArrayBufferWriter<byte> _bytes = new(InitialBytes);
 
     /// <summary>The version of the protocol: 2 or 3.</summary>
     public int Protocol { get; set; } = protocol;
@@ -36,7 +38,7 @@ internal sealed class RespWriter(int protocol = 2)
         return reply.Take();
     }
 
-    /// <summary>Returns the written bytes, and begins anew.</summary>
+    /// <summary>Returns a copy of the written bytes, and clears the writer.</summary>
     public byte[] Take()
     {
         byte[] bytes = _bytes.WrittenSpan.ToArray();
@@ -44,10 +46,17 @@ internal sealed class RespWriter(int protocol = 2)
         return bytes;
     }
 
-    /// <summary>Begins anew. A long buffer is left to the holders of <see cref="Written"/>.</summary>
+    /// <summary>
+    /// Empties the writer. A buffer above <see cref="MaxKeptBytes"/> is replaced and not overwritten, so a caller can
+    /// keep using <see cref="Written"/>.
+    /// </summary>
     public void Clear()
     {
-        _bytes = _bytes.Capacity > MaxKeptBytes ? new(2 * MaxHeaderBytes) : _bytes;
+        if (_bytes.Capacity > MaxKeptBytes)
+        {
+            _bytes = new ArrayBufferWriter<byte>(InitialBytes);
+        }
+
         _bytes.ResetWrittenCount();
     }
 
@@ -60,17 +69,21 @@ internal sealed class RespWriter(int protocol = 2)
     /// <summary>
     /// Writes an error. Its first word is the code. The text may quote the client, so line ends are replaced.
     /// </summary>
-    public void Error(string text) => Raw(Encoding.UTF8.GetBytes($"-{text.Replace('\r', ' ').Replace('\n', ' ')}\r\n"));
+    public void Error(string text)
+    {
+        string line = text.Replace('\r', ' ').Replace('\n', ' ');
+        Raw(Encoding.UTF8.GetBytes($"-{line}\r\n"));
+    }
 
-    public void Integer(long number) => Header(':', number);
+    public void Integer(long number) => WriteHeader(':', number);
 
-    public void Integer(bool isTrue) => Header(':', isTrue ? 1 : 0);
+    public void Integer(bool isTrue) => WriteHeader(':', isTrue ? 1 : 0);
 
-    public void Bulk(ReadOnlySpan<byte> value) => Sized('$', value);
+    public void Bulk(ReadOnlySpan<byte> value) => WriteWithLength('$', value);
 
     public void Bulk(string text) => Bulk(Encoding.UTF8.GetBytes(text));
 
-    /// <summary>Writes an item of a collection, which has one character for each byte, or null.</summary>
+    /// <summary>Writes a string in which each character stands for one byte (Latin-1), or a null reply.</summary>
     public void Item(string? item) => BulkOrNull(item is null ? null : Encoding.Latin1.GetBytes(item));
 
     public void BulkOrNull(byte[]? value)
@@ -87,17 +100,36 @@ internal sealed class RespWriter(int protocol = 2)
 
     public void NullArray() => Raw(Protocol == 3 ? "_\r\n"u8 : "*-1\r\n"u8);
 
-    /// <summary>Writes a text for people.</summary>
-    public void Verbatim(string text) =>
-        Sized(Protocol == 3 ? '=' : '$', Encoding.UTF8.GetBytes(Protocol == 3 ? $"txt:{text}" : text));
+    /// <summary>Writes a text for people: a verbatim string in RESP3, and a bulk string in RESP2.</summary>
+    public void Verbatim(string text)
+    {
+        if (Protocol == 3)
+        {
+            WriteWithLength('=', Encoding.UTF8.GetBytes($"txt:{text}"));
+        }
+        else
+        {
+            Bulk(text);
+        }
+    }
 
     /// <summary>Begins an array. Its elements follow.</summary>
-    public void Array(int count) => Header('*', count);
+    public void Array(int count) => WriteHeader('*', count);
 
     /// <summary>Begins a map. Its names and values follow.</summary>
-    public void Map(int pairs) => Header(Protocol == 3 ? '%' : '*', Protocol == 3 ? pairs : 2 * pairs);
+    public void Map(int pairs)
+    {
+        if (Protocol == 3)
+        {
+            WriteHeader('%', pairs);
+        }
+        else
+        {
+            Array(2 * pairs);
+        }
+    }
 
-    /// <summary>Writes a push, which RESP2 knows as an array. It begins with the number of its elements.</summary>
+    /// <summary>Writes a push, which is an array in RESP2. The head begins with the number of elements.</summary>
     public void Push(ReadOnlySpan<byte> head, ReadOnlySpan<byte> tail)
     {
         Raw(Protocol == 3 ? ">"u8 : "*"u8);
@@ -106,7 +138,7 @@ internal sealed class RespWriter(int protocol = 2)
     }
 
     /// <summary>Begins a set. Its members follow.</summary>
-    public void Set(int count) => Header(Protocol == 3 ? '~' : '*', count);
+    public void Set(int count) => WriteHeader(Protocol == 3 ? '~' : '*', count);
 
     /// <summary>Writes a number with a fraction, or null.</summary>
     public void Double(string? text)
@@ -121,20 +153,21 @@ internal sealed class RespWriter(int protocol = 2)
         }
     }
 
-    private void Sized(char type, ReadOnlySpan<byte> value)
+    private void WriteWithLength(char type, ReadOnlySpan<byte> value)
     {
-        _ = _bytes.GetSpan(MaxHeaderBytes + value.Length + 2); // grows once
-        Header(type, value.Length);
+        // Reserves all space first. Otherwise the buffer could grow and be copied several times.
+        _ = _bytes.GetSpan(MaxHeaderBytes + value.Length + LineEndBytes);
+        WriteHeader(type, value.Length);
         Raw(value);
         Raw("\r\n"u8);
     }
 
-    private void Header(char type, long number)
+    private void WriteHeader(char type, long number)
     {
         Span<byte> header = _bytes.GetSpan(MaxHeaderBytes);
         header[0] = (byte)type;
         Utf8Formatter.TryFormat(number, header[1..], out int digits);
         "\r\n"u8.CopyTo(header[(1 + digits)..]);
-        _bytes.Advance(1 + digits + 2);
+        _bytes.Advance(1 + digits + LineEndBytes);
     }
 }

@@ -11,7 +11,9 @@ namespace Diststore.Server.Redis.Pushes;
 
 /// <summary>A connection that has CLIENT TRACKING on.</summary>
 /// <param name="mailbox">Its mailbox.</param>
-/// <param name="isBroadcast">Whether it wants all keys with some prefixes, and not those that it has read.</param>
+/// <param name="isBroadcast">
+/// True if it tracks all keys with some prefixes (BCAST). Otherwise it tracks the keys that it has read.
+/// </param>
 internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
 {
     public Mailbox Mailbox => mailbox;
@@ -23,46 +25,45 @@ internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
 }
 
 /// <summary>
-/// Tells the clients of a process which of their cached keys have changed. While some want that, it polls the
-/// invalidations of the node. If it cannot confirm that they are current, it tells the clients to drop all keys.
-/// Thread-safe.
+/// Implements CLIENT TRACKING: notifies the clients of this process when their cached keys change. While any client
+/// tracks keys, it polls the node for invalidations. If it cannot confirm that these are current, it makes the clients
+/// drop all keys. Thread-safe.
 /// </summary>
 internal sealed partial class KeyTracker(Backend backend)
 {
     /// <summary>The channel of the invalidations that are redirected.</summary>
     public const string Channel = "__redis__:invalidate";
 
-    // It is checked after each poll, so a client learns of a change within this and the time of one poll.
+    // The age is checked after each poll. So a client learns of a change within MaxAge plus the time of one poll.
     private static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan PollTimeout = TimeSpan.FromMilliseconds(600);
     private static readonly TimeSpan PauseAfterChanges = TimeSpan.FromMilliseconds(2);
 
     private readonly Lock _lock = new(); // guards the next three fields
-    private readonly HashSet<Tracking> _all = [];
-    private readonly Listeners<Tracking> _keys = new(64 << 20); // as they are stored
+    private readonly HashSet<Tracking> _clients = [];
+    private readonly Listeners<Tracking> _keys = new(maxBytes: 64 << 20); // in their stored form
 
-    // As clients know them; each change is compared with each.
-    private readonly Listeners<Tracking> _prefixes = new(1 << 18);
+    // In the form that clients use. The limit is low, because each changed key is compared with each prefix.
+    private readonly Listeners<Tracking> _prefixes = new(maxBytes: 1 << 18);
 
-    // Completes with the first poll; null while there is no loop; written under the lock.
-    private volatile Task? _started;
+    // Completes when the first poll has ended. Null while no loop polls. Written under the lock.
+    private volatile Task? _firstPoll;
 
-    /// <summary>Begins to track for a connection. Returns null, or the error if nothing has changed.</summary>
+    /// <summary>Begins to track for a connection. Returns null, or an error. An error changes nothing.</summary>
     public async Task<string?> AddAsync(Tracking tracking, string[] prefixes, int redirect)
     {
         Task started;
         lock (_lock)
         {
-            string[] added = [.. prefixes.Except(_prefixes.NamesOf(tracking))];
-            if (!added.All(prefix => _prefixes.TryAdd(tracking, prefix)))
+            if (!TryAddPrefixes(tracking, prefixes))
             {
-                Array.ForEach(added, prefix => _prefixes.Remove(tracking, prefix));
                 return Errors.TooManyPrefixes;
             }
 
             tracking.Redirect = redirect;
-            _all.Add(tracking);
-            started = _started ??= Start();
+            _clients.Add(tracking);
+            _firstPoll ??= StartPolling();
+            started = _firstPoll;
         }
 
         await started;
@@ -73,46 +74,71 @@ internal sealed partial class KeyTracker(Backend backend)
     {
         lock (_lock)
         {
-            _all.Remove(tracking);
+            _clients.Remove(tracking);
             _keys.RemoveAll(tracking);
             _prefixes.RemoveAll(tracking);
         }
     }
 
     /// <summary>
-    /// Remembers keys. Call it before they are read, and read the newest values. At the limit, the clients with the
-    /// most keys drop all.
+    /// Tracks keys for a client. Call it before reading them, and use a strong read. At the memory limit, the clients
+    /// with the most keys must drop all their keys.
     /// </summary>
     public void Track(Tracking tracking, IEnumerable<string> keys)
     {
+        if (tracking.IsBroadcast)
+        {
+            return;
+        }
+
         lock (_lock)
         {
-            foreach (string key in tracking.IsBroadcast ? [] : keys)
+            foreach (string key in keys)
             {
                 while (!_keys.TryAdd(tracking, key))
                 {
-                    Array.ForEach(_keys.Largest, Flush);
+                    InvalidateAll(_keys.Largest);
                 }
             }
         }
     }
 
     /// <summary>
-    /// Invalidates keys that a client of this process has written, so that it does not read its former value until the
-    /// next poll.
+    /// Invalidates keys that a client of this process has written, so that the client does not use its cached value
+    /// until the next poll.
     /// </summary>
     public void OnWritten(Command command)
     {
-        if (_started is not null)
+        if (_firstPoll is not null)
         {
             Invalidate(command.AllKeys);
         }
     }
 
-    private static string? NameOf(string stored) =>
-        Databases.FromStored(stored) is { } key ? Encoding.Latin1.GetString(key) : null;
+    // Returns a stored key in the form that clients use; null if it belongs to no database.
+    private static string? ClientKeyOf(string stored)
+    {
+        byte[]? key = Databases.FromStored(stored);
+        return key is null ? null : Encoding.Latin1.GetString(key);
+    }
 
-    private Task Start()
+    // Adds all prefixes, or none. Called under the lock.
+    private bool TryAddPrefixes(Tracking tracking, string[] prefixes)
+    {
+        string[] newPrefixes = [.. prefixes.Except(_prefixes.NamesOf(tracking))];
+        foreach (string prefix in newPrefixes)
+        {
+            if (!_prefixes.TryAdd(tracking, prefix))
+            {
+                Array.ForEach(newPrefixes, added => _prefixes.Remove(tracking, added));
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    private Task StartPolling()
     {
         var started = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Backend.RunInBackground(() => PollAsync(started));
@@ -121,13 +147,19 @@ internal sealed partial class KeyTracker(Backend backend)
 
     private async Task PollAsync(TaskCompletionSource started)
     {
-        var request = new GatewayInvalidationRequest(default, null, MaxAge / 4, MaxAge / 3, default);
+        var request = new GatewayInvalidationRequest(
+            History: default,
+            Since: null,
+            Wait: MaxAge / 4,
+            MaxAge: MaxAge / 3,
+            LastInvalidation: default
+        );
         FreshnessTimestamp currentAsOf = FreshnessTimestamp.Never;
-        while (IsWanted())
+        while (!TryStopPolling())
         {
             FreshnessTimestamp sent = FreshnessTimestamp.Now(backend.Time);
             GatewayInvalidationReply? reply = await TryPollAsync(request);
-            if (reply is { Page: { } page })
+            if (reply?.Page is { } page)
             {
                 request = request with
                 {
@@ -135,40 +167,52 @@ internal sealed partial class KeyTracker(Backend backend)
                     Since = page.Through,
                     LastInvalidation = reply.LastInvalidation,
                 };
-                currentAsOf = page.IsComplete ? sent.Minus(page.Age, backend.Time) : currentAsOf;
+                if (page.IsComplete)
+                {
+                    currentAsOf = sent.Minus(page.Age, backend.Time);
+                }
+
                 string[] keys = [.. page.Changes.Select(static change => change.Key).Distinct()];
                 Invalidate(keys);
                 Broadcast(keys);
             }
 
-            // No client has read a key before the first poll has ended.
             bool isStale = currentAsOf.Age(backend.Time) > MaxAge;
-            if (!started.TrySetResult() && (isStale || reply?.Page.RequiresReset == true))
+            bool mayHaveMissedChanges = isStale || reply?.Page.RequiresReset == true;
+
+            // Clients wait for the first poll before they read, so they have nothing to drop after it.
+            bool isFirstPoll = started.TrySetResult();
+            if (mayHaveMissedChanges && !isFirstPoll)
             {
                 lock (_lock)
                 {
-                    Array.ForEach([.. _keys.All.Union(_prefixes.All)], Flush);
+                    InvalidateAll([.. _keys.All.Union(_prefixes.All)]);
                 }
             }
 
-            if (reply is not { Page.IsComplete: false })
+            bool hasMorePages = reply is { Page.IsComplete: false };
+            if (!hasMorePages)
             {
-                await Task.Delay(
-                    isStale || reply is null or { IsBusy: true } ? Backend.RetryPause : PauseAfterChanges,
-                    backend.Time
-                );
+                bool mustBackOff = isStale || reply is null || reply.IsBusy;
+                await Task.Delay(mustBackOff ? Backend.RetryPause : PauseAfterChanges, backend.Time);
             }
         }
 
         started.TrySetResult();
     }
 
-    private bool IsWanted()
+    // Returns true if no client tracks keys. The next client then starts a new loop.
+    private bool TryStopPolling()
     {
         lock (_lock)
         {
-            _started = _all.Count > 0 ? _started : null;
-            return _all.Count > 0;
+            if (_clients.Count > 0)
+            {
+                return false;
+            }
+
+            _firstPoll = null;
+            return true;
         }
     }
 
@@ -189,88 +233,129 @@ internal sealed partial class KeyTracker(Backend backend)
     {
         lock (_lock)
         {
-            foreach (string stored in keys.Where(stored => _keys.Of(stored).Count > 0))
+            foreach (string stored in keys)
             {
+                if (_keys.Of(stored).Count == 0)
+                {
+                    continue;
+                }
+
                 Tracking[] readers = [.. _keys.Of(stored)];
-                Array.ForEach(readers, reader => _keys.Remove(reader, stored));
-                Send(readers, [NameOf(stored)!]);
+                foreach (Tracking reader in readers)
+                {
+                    _keys.Remove(reader, stored);
+                }
+
+                Send(readers, [ClientKeyOf(stored)!]);
             }
         }
     }
 
-    // The clients of one prefix share one push, unless their tokens have other prefixes.
-    private void Broadcast(string[] keys)
+    // Notifies the clients that track prefixes.
+    private void Broadcast(string[] storedKeys)
     {
         lock (_lock)
         {
-            (string Stored, string? Name)[] named =
-                _prefixes.All.Count > 0 ? Array.ConvertAll(keys, static stored => (stored, NameOf(stored))) : [];
+            if (_prefixes.All.Count == 0)
+            {
+                return;
+            }
+
+            ChangedName[] changed = Array.ConvertAll(storedKeys, static key => new ChangedName(key, ClientKeyOf(key)));
             foreach (string prefix in _prefixes.Names)
             {
-                foreach (
-                    IGrouping<string, Tracking> clients in _prefixes
-                        .Of(prefix)
-                        .GroupBy(static client => client.Mailbox.Client.Prefix)
-                )
+                // Clients share one push if their tokens allow the same keys.
+                IEnumerable<IGrouping<string, Tracking>> byTokenPrefix = _prefixes
+                    .Of(prefix)
+                    .GroupBy(static client => client.Mailbox.Client.Prefix);
+                foreach (IGrouping<string, Tracking> clients in byTokenPrefix)
                 {
-                    Send(
-                        clients,
-                        [
-                            .. named
-                                .Where(key => key.Name?.StartsWith(prefix, StringComparison.Ordinal) == true)
-                                .Where(key => key.Stored.StartsWith(clients.Key, StringComparison.Ordinal))
-                                .Select(static key => key.Name!),
-                        ]
-                    );
+                    string[] keys = SelectKeys(changed, prefix, tokenPrefix: clients.Key);
+                    if (keys.Length > 0)
+                    {
+                        Send(clients, keys);
+                    }
                 }
             }
         }
     }
 
-    private void Flush(Tracking tracking)
+    private static string[] SelectKeys(ChangedName[] changed, string trackedPrefix, string tokenPrefix)
     {
-        _keys.RemoveAll(tracking);
-        Send([tracking], keys: null);
+        var keys = new List<string>();
+        foreach ((string storedKey, string? clientKey) in changed)
+        {
+            if (
+                clientKey is not null
+                && clientKey.StartsWith(trackedPrefix, StringComparison.Ordinal)
+                && storedKey.StartsWith(tokenPrefix, StringComparison.Ordinal)
+            )
+            {
+                keys.Add(clientKey);
+            }
+        }
+
+        return [.. keys];
     }
 
-    // With null, the clients drop all keys.
+    // Makes the clients drop all their keys. Called under the lock.
+    private void InvalidateAll(Tracking[] clients)
+    {
+        foreach (Tracking client in clients)
+        {
+            _keys.RemoveAll(client);
+            Send([client], keys: null);
+        }
+    }
+
+    // Sends an invalidation of some keys, or of all keys if the array is null.
     private void Send(IEnumerable<Tracking> clients, string[]? keys)
     {
-        (Push? direct, Push? redirected) = (null, null);
-        foreach (Tracking client in keys is [] ? [] : clients)
+        Push? direct = null;
+        Push? redirected = null;
+        foreach (Tracking client in clients)
         {
             if (client.Redirect == 0)
             {
-                client.Mailbox.TryAdd(direct ??= backend.Pushes.Create(TailOf(3), isTailCounted: false, "invalidate"));
+                direct ??= backend.Pushes.Create(EncodeKeys(keys, protocol: 3), isTailCounted: false, "invalidate");
+                client.Mailbox.TryAdd(direct);
+                continue;
             }
-            else if (
-                backend.Messages.Find(
-                    Channel,
-                    client.Redirect,
-                    redirected ??= backend.Pushes.Create(TailOf(2), false, "message", Channel)
-                )
-                is null
-            )
+
+            redirected ??= backend.Pushes.Create(
+                EncodeKeys(keys, protocol: 2),
+                isTailCounted: false,
+                "message",
+                Channel
+            );
+            if (!backend.Messages.TrySend(Channel, client.Redirect, redirected))
             {
                 client.Mailbox.Close();
             }
         }
+    }
 
-        byte[] TailOf(int protocol) =>
-            RespWriter.Encode(writer =>
+    private static byte[] EncodeKeys(string[]? keys, int protocol)
+    {
+        var writer = new RespWriter(protocol);
+        if (keys is null)
+        {
+            writer.BulkOrNull(null);
+        }
+        else
+        {
+            writer.Array(keys.Length);
+            foreach (string key in keys)
             {
-                writer.Protocol = protocol;
-                if (keys is null)
-                {
-                    writer.Item(null);
-                    return;
-                }
+                writer.Item(key);
+            }
+        }
 
-                writer.Array(keys.Length);
-                Array.ForEach(keys, writer.Item);
-            });
+        return writer.Take();
     }
 
     [LoggerMessage(1202, LogLevel.Debug, "A poll for the keys that clients track has failed: {Reason}")]
     private static partial void LogPollFailed(ILogger logger, string reason);
+
+    private readonly record struct ChangedName(string StoredKey, string? ClientKey);
 }

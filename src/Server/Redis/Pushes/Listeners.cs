@@ -17,9 +17,8 @@ internal sealed class Listeners<T>(int maxBytes)
     /// <summary>The listeners that have a name.</summary>
     public IReadOnlyCollection<T> All => _byListener.Keys;
 
-    /// <summary>The listeners that have at least the average share of the memory.</summary>
-    public T[] Largest =>
-        [.. All.Where(listener => NamesOf(listener).Sum(static name => (long)SizeOf(name)) * All.Count >= _bytes)];
+    /// <summary>The listeners whose names take at least the average memory of a listener.</summary>
+    public T[] Largest => [.. All.Where(listener => BytesOf(listener) * All.Count >= _bytes)];
 
     public IReadOnlyCollection<T> Of(string name) =>
         _byName.TryGetValue(name, out HashSet<T>? listeners) ? listeners : Array.Empty<T>();
@@ -27,10 +26,10 @@ internal sealed class Listeners<T>(int maxBytes)
     public IReadOnlyCollection<string> NamesOf(T listener) =>
         _byListener.TryGetValue(listener, out HashSet<string>? names) ? names : Array.Empty<string>();
 
-    /// <summary>Adds a name for a listener, unless it has it. Returns false at the limit.</summary>
+    /// <summary>Adds a name for a listener, if it is new. Returns false at the limit.</summary>
     public bool TryAdd(T listener, string name)
     {
-        if (_byName.GetValueOrDefault(name)?.Contains(listener) == true)
+        if (_byName.TryGetValue(name, out HashSet<T>? listeners) && listeners.Contains(listener))
         {
             return true;
         }
@@ -48,18 +47,37 @@ internal sealed class Listeners<T>(int maxBytes)
 
     public void Remove(T listener, string name)
     {
-        if (Remove(_byName, name, listener) && Remove(_byListener, listener, name))
+        if (Remove(_byName, name, listener))
         {
+            Remove(_byListener, listener, name);
             _bytes -= SizeOf(name);
         }
     }
 
-    public void RemoveAll(T listener) => Array.ForEach([.. NamesOf(listener)], name => Remove(listener, name));
+    public void RemoveAll(T listener)
+    {
+        string[] names = [.. NamesOf(listener)];
+        foreach (string name in names)
+        {
+            Remove(listener, name);
+        }
+    }
+
+    private long BytesOf(T listener) => NamesOf(listener).Sum(static name => (long)SizeOf(name));
 
     private static int SizeOf(string name) => OverheadBytes + (2 * name.Length);
 
     private static void Add<TKey, TValue>(Dictionary<TKey, HashSet<TValue>> sets, TKey key, TValue value)
-        where TKey : notnull => (sets.GetValueOrDefault(key) ?? (sets[key] = [])).Add(value);
+        where TKey : notnull
+    {
+        if (!sets.TryGetValue(key, out HashSet<TValue>? set))
+        {
+            set = [];
+            sets[key] = set;
+        }
+
+        set.Add(value);
+    }
 
     private static bool Remove<TKey, TValue>(Dictionary<TKey, HashSet<TValue>> sets, TKey key, TValue value)
         where TKey : notnull

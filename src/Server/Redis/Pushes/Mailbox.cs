@@ -4,9 +4,9 @@ using Diststore.Server.Redis.Sessions;
 namespace Diststore.Server.Redis.Pushes;
 
 /// <summary>A message or an invalidation, encoded once for all its receivers.</summary>
-/// <param name="Head">The number of its elements, and all but the last one.</param>
+/// <param name="Head">The number of elements, followed by all elements but the last.</param>
 /// <param name="Tail">The last element.</param>
-/// <param name="Position">The bytes of all pushes of this process up to this one.</param>
+/// <param name="Position">The total bytes of all pushes that this process has created, including this one.</param>
 internal sealed record Push(byte[] Head, byte[] Tail, long Position);
 
 /// <summary>The pushes that wait for one connection. Thread-safe.</summary>
@@ -16,7 +16,7 @@ internal sealed class Mailbox(int id, IClient client)
 {
     private const int MaxKeptPushes = 256;
 
-    private readonly Queue<Push> _pushes = new(); // locks itself and the fields below
+    private readonly Queue<Push> _pushes = new(); // its lock also guards the fields below
     private TaskCompletionSource? _arrived;
     private bool _isClosed;
 
@@ -24,10 +24,10 @@ internal sealed class Mailbox(int id, IClient client)
 
     public IClient Client => client;
 
-    public bool IsEmpty => Oldest == long.MaxValue;
+    public bool IsEmpty => OldestPosition == long.MaxValue;
 
     /// <summary>The position of the oldest push; <see cref="long.MaxValue"/> without one.</summary>
-    public long Oldest
+    public long OldestPosition
     {
         get
         {
@@ -43,56 +43,64 @@ internal sealed class Mailbox(int id, IClient client)
     {
         lock (_pushes)
         {
-            if (!_isClosed)
+            if (_isClosed)
             {
-                _pushes.Enqueue(push);
-                _arrived?.SetResult();
-                _arrived = null;
+                return false;
             }
 
-            return !_isClosed;
+            _pushes.Enqueue(push);
+            _arrived?.SetResult();
+            _arrived = null;
+            return true;
         }
     }
 
-    /// <summary>Waits until a push is here.</summary>
+    /// <summary>Waits until the mailbox has a push.</summary>
     public Task WaitAsync()
     {
         lock (_pushes)
         {
-            return _pushes.Count > 0
-                ? Task.CompletedTask
-                : (_arrived ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+            if (_pushes.Count > 0)
+            {
+                return Task.CompletedTask;
+            }
+
+            _arrived ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            return _arrived.Task;
         }
     }
 
-    /// <summary>Moves pushes to the replies until these have so many bytes. Only the session may call it.</summary>
+    /// <summary>
+    /// Moves pushes to the replies until these reach <paramref name="maxBytes"/>. If there is no memory for a push,
+    /// closes the mailbox. Only the session may call it.
+    /// </summary>
     public void MoveTo(RespWriter replies, int maxBytes)
     {
-        bool fits = true;
+        bool hasMemory = true;
         lock (_pushes)
         {
-            while (fits && replies.Length < maxBytes && _pushes.TryDequeue(out Push? push))
+            while (hasMemory && replies.Length < maxBytes && _pushes.TryDequeue(out Push? push))
             {
-                fits = client.TryHoldReplies(replies.Length + push.Head.Length + push.Tail.Length);
-                if (fits)
+                hasMemory = client.TryHoldReplies(replies.Length + push.Head.Length + push.Tail.Length);
+                if (hasMemory)
                 {
                     replies.Push(push.Head, push.Tail);
                 }
             }
 
-            if (_pushes is { Count: 0, Capacity: > MaxKeptPushes })
+            if (_pushes.Count == 0 && _pushes.Capacity > MaxKeptPushes)
             {
                 _pushes.TrimExcess(MaxKeptPushes);
             }
         }
 
-        if (!fits)
+        if (!hasMemory)
         {
             Close();
         }
     }
 
-    /// <summary>Disconnects the client, because it misses a push. It gets no later one.</summary>
+    /// <summary>Drops all pushes and disconnects the client. Call it if the client would miss a push.</summary>
     public void Close()
     {
         lock (_pushes)

@@ -8,10 +8,23 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Redis.Pushes;
 
+/// <summary>The outcome of publishing messages.</summary>
+/// <param name="Receivers">The number of receivers of each message; null after an error.</param>
+/// <param name="Error">The error, or null.</param>
+internal readonly record struct PublishOutcome(int[]? Receivers, string? Error)
+{
+    public static PublishOutcome Failed(string error) => new(Receivers: null, error);
+}
+
+/// <summary>The confirmation that a subscription has ended.</summary>
+/// <param name="Name">The channel or the pattern; null if the client had none.</param>
+/// <param name="Remaining">The number of subscriptions that the client still has.</param>
+internal readonly record struct Unsubscribed(string? Name, int Remaining);
+
 /// <summary>
-/// The channels of a process. It publishes through the primary. While it has subscribers, it has a link there, and gets
-/// the messages of all channels. If the link is lost, it disconnects its subscribers, so that they know of the gap.
-/// Thread-safe.
+/// Publishes messages through the primary, and delivers messages to the subscribers of this process. While there are
+/// subscribers, it keeps a link to the primary, which brings the messages of all channels. If the link is lost, it
+/// disconnects the subscribers, so that they know that they may have missed messages. Thread-safe.
 /// </summary>
 [SuppressMessage(
     "Reliability",
@@ -25,41 +38,43 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
 
     private const string NoPrimary = "no primary answered in time";
 
-    // So few patterns are not the cause of a slow delivery.
-    private const int FreePatterns = 32;
+    // With up to this many patterns, no subscriber is disconnected for slow matching.
+    private const int MaxHarmlessPatterns = 32;
 
-    private static readonly TimeSpan MaxMatching = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan MaxMatchingTime = TimeSpan.FromMilliseconds(100);
 
-    // A link without subscribers stays for so long. It must outlast the SUBSCRIBE that has asked for it.
+    // The time for which a link stays open without subscribers. It must outlast the SUBSCRIBE that has opened it.
     private static readonly TimeSpan Linger = Backend.MaxWait + TimeSpan.FromSeconds(1);
 
-    private static readonly MessageReply Late = new(MessageOutcome.Unknown);
+    private static readonly MessageReply TimedOut = new(MessageOutcome.Unknown);
 
     private readonly SemaphoreSlim _counting = new(1);
     private readonly Lock _lock = new(); // guards the next four fields
-    private readonly Listeners<Mailbox> _channels = new(64 << 20);
-    private readonly Listeners<Mailbox> _patterns = new(1 << 20); // each message is compared with each of them
-    private Task<bool>? _link; // whether it was opened; null while there is none
-    private long _wantedAt; // timestamp
-    private long _matchingSince; // timestamp; only for the loop of the link
-    private long _unknowns; // see MessageRequest.Number; interlocked
-    private long _settled; // the highest of these that a primary has seen; interlocked
+    private readonly Listeners<Mailbox> _channels = new(maxBytes: 64 << 20);
+    private readonly Listeners<Mailbox> _patterns = new(maxBytes: 1 << 20); // few, because each message tries them all
+    private Task<bool>? _link; // completes with true when the link is open; null without a link
+    private long _lastSubscribeAt; // the timestamp of the last attempt to subscribe
+    private long _matchingSince; // timestamp; used only by RunLinkAsync
+    private long _unknownOutcomes; // sent as MessageRequest.Number; interlocked
+    private long _settledOutcomes; // the highest number that a primary has confirmed; interlocked
 
     /// <summary>
-    /// Returns the number of subscribers of each channel, or the error. One call at a time, because clients need no
-    /// right to write for it.
+    /// Returns the number of subscribers of each channel, or the error. Only one call runs at a time, so that clients
+    /// without the right to write cannot load the primary.
     /// </summary>
-    public async Task<(int[]? Receivers, string? Error)> CountAsync(byte[][] channels)
+    public async Task<PublishOutcome> CountAsync(byte[][] channels)
     {
         long began = backend.Time.GetTimestamp();
         if (!await _counting.WaitAsync(Backend.MaxWait / 2))
         {
-            return (null, Errors.NothingDone("too many clients count subscribers"));
+            return PublishOutcome.Failed(Errors.NothingDone("too many clients count subscribers"));
         }
 
         try
         {
-            return await PublishAsync([.. channels.Select(static channel => new Message(channel, null))], began);
+            // A message without a payload is not delivered. It only counts the subscribers.
+            Message[] probes = [.. channels.Select(static channel => new Message(channel, Payload: null))];
+            return await PublishAsync(probes, began);
         }
         finally
         {
@@ -70,35 +85,33 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     /// <summary>
     /// Publishes the messages of a command that began at a timestamp. Returns the receivers of each, or the error.
     /// </summary>
-    public async Task<(int[]? Receivers, string? Error)> PublishAsync(Message[] messages, long began)
+    public async Task<PublishOutcome> PublishAsync(Message[] messages, long began)
     {
         while (backend.Time.GetElapsedTime(began) < Backend.MaxWait / 2)
         {
-            // After an unknown outcome, a request without messages waits for a primary. Otherwise all would be unknown
-            // until the failover.
-            long number = Interlocked.Read(ref _unknowns);
-            bool isSettled = number <= Interlocked.Read(ref _settled);
-            MessageReply reply = await ExchangeAsync(
-                new MessageRequest(MessageRequestKind.Publish, id, number, isSettled ? messages : []),
-                began
-            );
-            switch (reply.Outcome, isSettled)
+            // After an unknown outcome, empty requests are sent until a primary answers one. Otherwise every message
+            // until the failover would have an unknown outcome too.
+            long number = Interlocked.Read(ref _unknownOutcomes);
+            bool isSettled = number <= Interlocked.Read(ref _settledOutcomes);
+            var request = new MessageRequest(MessageRequestKind.Publish, id, number, isSettled ? messages : []);
+            MessageReply reply = await ExchangeAsync(request, began);
+            switch (reply.Outcome)
             {
-                case (MessageOutcome.Done, true):
-                    return (reply.Receivers, null);
-                case (MessageOutcome.Done, false):
-                    Interlocked.Exchange(ref _settled, number);
+                case MessageOutcome.Done when isSettled:
+                    return new PublishOutcome(reply.Receivers, Error: null);
+                case MessageOutcome.Done:
+                    Interlocked.Exchange(ref _settledOutcomes, number);
                     break;
-                case (MessageOutcome.Unknown, true):
-                    Interlocked.Increment(ref _unknowns);
-                    return (null, $"UNKNOWN the message may have been published: {NoPrimary}");
+                case MessageOutcome.Unknown when isSettled:
+                    Interlocked.Increment(ref _unknownOutcomes);
+                    return PublishOutcome.Failed($"UNKNOWN the message may have been published: {NoPrimary}");
                 default:
                     await Task.Delay(Backend.RetryPause, backend.Time);
                     break;
             }
         }
 
-        return (null, Errors.NothingDone($"{NoPrimary}, or too many messages wait there"));
+        return PublishOutcome.Failed(Errors.NothingDone($"{NoPrimary}, or too many messages wait there"));
     }
 
     /// <summary>
@@ -118,8 +131,9 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
             Task<bool> link;
             lock (_lock)
             {
-                _wantedAt = backend.Time.GetTimestamp();
-                link = _link ??= Open();
+                _lastSubscribeAt = backend.Time.GetTimestamp();
+                _link ??= OpenLink();
+                link = _link;
             }
 
             bool isOpen = await backend.WithinAsync(new ValueTask<bool>(link), began, late: false);
@@ -138,22 +152,28 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     }
 
     /// <summary>
-    /// Removes channels or patterns, without names all of that kind. Returns each with the remaining number of
+    /// Removes the named channels or patterns, or all if there are no names. Returns each with the remaining number of
     /// subscriptions.
     /// </summary>
-    public List<(string? Name, int Count)> Unsubscribe(Mailbox mailbox, string[] names, bool arePatterns)
+    public List<Unsubscribed> Unsubscribe(Mailbox mailbox, string[] names, bool arePatterns)
     {
         lock (_lock)
         {
-            Listeners<Mailbox> listeners = arePatterns ? _patterns : _channels;
-            var removed = new List<(string?, int)>();
-            foreach (string name in names.Length > 0 ? names : [.. listeners.NamesOf(mailbox)])
+            Listeners<Mailbox> listeners = ListenersOf(arePatterns);
+            string[] toRemove = names.Length > 0 ? names : [.. listeners.NamesOf(mailbox)];
+            if (toRemove.Length == 0)
             {
-                listeners.Remove(mailbox, name);
-                removed.Add((name, CountOf(mailbox)));
+                return [new Unsubscribed(Name: null, CountSubscriptions(mailbox))];
             }
 
-            return removed.Count > 0 ? removed : [(null, CountOf(mailbox))];
+            var removed = new List<Unsubscribed>();
+            foreach (string name in toRemove)
+            {
+                listeners.Remove(mailbox, name);
+                removed.Add(new Unsubscribed(name, CountSubscriptions(mailbox)));
+            }
+
+            return removed;
         }
     }
 
@@ -162,44 +182,57 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     {
         lock (_lock)
         {
-            return [.. (arePatterns ? _patterns : _channels).Names];
+            return [.. ListenersOf(arePatterns).Names];
+        }
+    }
+
+    /// <summary>Returns the mailbox of the session with this id if it subscribes to the channel, or null.</summary>
+    public Mailbox? FindSubscriber(string channel, int sessionId)
+    {
+        lock (_lock)
+        {
+            return _channels.Of(channel).FirstOrDefault(mailbox => mailbox.Id == sessionId);
         }
     }
 
     /// <summary>
-    /// Returns the subscriber of a channel that has this id, or null. Adds a push for it while it is certain to be one.
+    /// Sends a push to one subscriber of a channel. Returns false if it has unsubscribed or is closed.
     /// </summary>
-    public Mailbox? Find(string channel, int subscriber, Push? push = null)
+    public bool TrySend(string channel, int sessionId, Push push)
     {
+        // The lock keeps the session from unsubscribing between the two steps.
         lock (_lock)
         {
-            Mailbox? mailbox = _channels.Of(channel).FirstOrDefault(one => one.Id == subscriber);
-            return push is null || mailbox?.TryAdd(push) == true ? mailbox : null;
+            Mailbox? mailbox = FindSubscriber(channel, sessionId);
+            return mailbox is not null && mailbox.TryAdd(push);
         }
     }
+
+    private Listeners<Mailbox> ListenersOf(bool arePatterns) => arePatterns ? _patterns : _channels;
 
     // Called under the lock.
     private string? Subscribe(Mailbox mailbox, string[] names, bool arePatterns, Action<string, int> confirm)
     {
         foreach (string name in names)
         {
-            if (!(arePatterns ? _patterns : _channels).TryAdd(mailbox, name))
+            if (!ListenersOf(arePatterns).TryAdd(mailbox, name))
             {
                 return Errors.TooManySubscriptions;
             }
 
-            confirm(name, CountOf(mailbox));
+            confirm(name, CountSubscriptions(mailbox));
         }
 
         return null;
     }
 
-    private int CountOf(Mailbox mailbox) => _channels.NamesOf(mailbox).Count + _patterns.NamesOf(mailbox).Count;
+    private int CountSubscriptions(Mailbox mailbox) =>
+        _channels.NamesOf(mailbox).Count + _patterns.NamesOf(mailbox).Count;
 
     private ValueTask<MessageReply> ExchangeAsync(MessageRequest request, long? began = null) =>
-        backend.WithinAsync(bus.ExchangeAsync(request), began ?? backend.Time.GetTimestamp(), Late);
+        backend.WithinAsync(bus.ExchangeAsync(request), began ?? backend.Time.GetTimestamp(), TimedOut);
 
-    private Task<bool> Open()
+    private Task<bool> OpenLink()
     {
         var opened = new TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously);
         Backend.RunInBackground(() => RunLinkAsync(opened));
@@ -217,14 +250,14 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
             {
                 opened.TrySetResult(true);
                 _matchingSince = backend.Time.GetTimestamp();
-                poll = reply.Messages is { } messages
-                    ? poll with
-                    {
-                        Number = poll.Number + 1,
-                        Receivers = Array.ConvertAll(messages, Deliver),
-                    }
-                    : poll;
-                if (TryEnd(opened.Task, onlyIfUnused: !backend.Stopping.IsCancellationRequested, "this process stops"))
+                if (reply.Messages is { } messages)
+                {
+                    int[] receivers = Array.ConvertAll(messages, Deliver);
+                    poll = poll with { Number = poll.Number + 1, Receivers = receivers };
+                }
+
+                bool isStopping = backend.Stopping.IsCancellationRequested;
+                if (TryEndLink(opened.Task, onlyIfUnused: !isStopping, "this process stops"))
                 {
                     await ExchangeAsync(poll with { Kind = MessageRequestKind.Leave });
                     return;
@@ -233,38 +266,44 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
                 reply = await ExchangeAsync(poll);
             }
 
-            reason =
-                reply.Outcome == MessageOutcome.Gap
-                    ? "the primary has changed, or this process was too slow for it"
-                    : reason;
+            if (reply.Outcome == MessageOutcome.Gap)
+            {
+                reason = "the primary has changed, or this process was too slow for it";
+            }
         }
         catch (Exception exception)
         {
             reason = exception.ToString();
         }
 
-        TryEnd(opened.Task, onlyIfUnused: false, reason);
+        TryEndLink(opened.Task, onlyIfUnused: false, reason);
         opened.TrySetResult(false);
     }
 
-    // Disconnects the subscribers of a link. Returns whether it has ended.
-    private bool TryEnd(Task<bool> link, bool onlyIfUnused, string reason)
+    // Ends a link and disconnects its subscribers. Returns false if the link stays because it is in use.
+    private bool TryEndLink(Task<bool> link, bool onlyIfUnused, string reason)
     {
         Mailbox[] subscribers;
         lock (_lock)
         {
-            if (
-                onlyIfUnused
-                && (_channels.All.Count + _patterns.All.Count > 0 || backend.Time.GetElapsedTime(_wantedAt) < Linger)
-            )
+            if (onlyIfUnused && IsLinkInUse())
             {
                 return false;
             }
 
-            subscribers = link == _link ? [.. _channels.All.Union(_patterns.All)] : [];
-            Array.ForEach(subscribers, _channels.RemoveAll);
-            Array.ForEach(subscribers, _patterns.RemoveAll);
-            _link = link == _link ? null : _link;
+            if (link != _link)
+            {
+                return true; // it has already ended, and the subscribers belong to a newer link
+            }
+
+            subscribers = [.. _channels.All.Union(_patterns.All)];
+            foreach (Mailbox subscriber in subscribers)
+            {
+                _channels.RemoveAll(subscriber);
+                _patterns.RemoveAll(subscriber);
+            }
+
+            _link = null;
         }
 
         if (subscribers.Length > 0 && !backend.Stopping.IsCancellationRequested)
@@ -272,56 +311,86 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
             LogDisconnected(backend.Logger, subscribers.Length, reason);
         }
 
-        Array.ForEach(subscribers, static mailbox => mailbox.Close());
+        foreach (Mailbox subscriber in subscribers)
+        {
+            subscriber.Close();
+        }
+
         return true;
     }
 
-    // If matching takes long, the subscribers with the most patterns are disconnected. Otherwise the link would be
-    // lost, with all others.
-    private bool Matches(string pattern, byte[] channel)
+    // Called under the lock.
+    private bool IsLinkInUse()
     {
-        if (_patterns.Names.Count > FreePatterns && backend.Time.GetElapsedTime(_matchingSince) > MaxMatching)
+        bool hasSubscribers = _channels.All.Count + _patterns.All.Count > 0;
+        return hasSubscribers || backend.Time.GetElapsedTime(_lastSubscribeAt) < Linger;
+    }
+
+    // If matching takes too long, disconnects the subscribers with the most patterns. Otherwise the primary would end
+    // the link, and all subscribers would be disconnected. Called under the lock.
+    private void LimitMatchingTime()
+    {
+        if (
+            _patterns.Names.Count <= MaxHarmlessPatterns
+            || backend.Time.GetElapsedTime(_matchingSince) <= MaxMatchingTime
+        )
         {
-            Mailbox[] costly = _patterns.Largest;
-            Array.ForEach(costly, _patterns.RemoveAll);
-            Array.ForEach(costly, static mailbox => mailbox.Close());
-            _matchingSince = backend.Time.GetTimestamp();
+            return;
         }
 
-        return _patterns.Of(pattern).Count > 0 && Glob.Matches(Encoding.Latin1.GetBytes(pattern), channel);
+        foreach (Mailbox subscriber in _patterns.Largest)
+        {
+            _patterns.RemoveAll(subscriber);
+            subscriber.Close();
+        }
+
+        _matchingSince = backend.Time.GetTimestamp();
     }
 
     // Returns the number of receivers.
     private int Deliver(Message message)
     {
         string channel = Encoding.Latin1.GetString(message.Channel);
-        (int receivers, byte[]? tail) = (0, null);
+        int receivers = 0;
+        byte[]? encodedPayload = null; // shared by all pushes of this message
         lock (_lock)
         {
+            IReadOnlyCollection<Mailbox> subscribers = _channels.Of(channel);
             if (message.Payload is null)
             {
-                return _channels.Of(channel).Count;
+                return subscribers.Count;
             }
 
-            if (_channels.Of(channel) is { Count: > 0 } subscribers)
+            if (subscribers.Count > 0)
             {
-                Add(subscribers, "message", channel);
+                SendTo(subscribers, "message", channel);
             }
 
-            foreach (string pattern in _patterns.Names.ToArray().Where(pattern => Matches(pattern, message.Channel)))
+            foreach (string pattern in _patterns.Names.ToArray())
             {
-                Add(_patterns.Of(pattern), "pmessage", pattern, channel);
+                LimitMatchingTime();
+                IReadOnlyCollection<Mailbox> patternSubscribers = _patterns.Of(pattern);
+                if (patternSubscribers.Count > 0 && Glob.Matches(Encoding.Latin1.GetBytes(pattern), message.Channel))
+                {
+                    SendTo(patternSubscribers, "pmessage", pattern, channel);
+                }
             }
         }
 
         return receivers;
 
-        void Add(IReadOnlyCollection<Mailbox> mailboxes, params ReadOnlySpan<string> words)
+        void SendTo(IReadOnlyCollection<Mailbox> mailboxes, params ReadOnlySpan<string> words)
         {
-            bool isCounted = tail is not null;
-            tail ??= RespWriter.Encode(writer => writer.Bulk(message.Payload));
-            Push push = backend.Pushes.Create(tail, isCounted, words);
-            receivers += mailboxes.Count(mailbox => mailbox.TryAdd(push));
+            bool isPayloadCounted = encodedPayload is not null;
+            encodedPayload ??= RespWriter.Encode(writer => writer.Bulk(message.Payload));
+            Push push = backend.Pushes.Create(encodedPayload, isPayloadCounted, words);
+            foreach (Mailbox mailbox in mailboxes)
+            {
+                if (mailbox.TryAdd(push))
+                {
+                    receivers++;
+                }
+            }
         }
     }
 

@@ -14,7 +14,7 @@ namespace Diststore.Server.Redis.Pushes;
 /// <param name="replies">Receives the replies.</param>
 internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter replies)
 {
-    // The channels of PUBSUB NUMSUB, and the prefixes of CLIENT TRACKING.
+    // The limit for the channels of PUBSUB NUMSUB, and for the prefixes of CLIENT TRACKING.
     private const int MaxNames = 64;
 
     private int _subscriptions;
@@ -26,60 +26,66 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     /// <summary>Null while CLIENT TRACKING is off.</summary>
     public Tracking? Tracking { get; private set; }
 
-    /// <summary>Returns whether a command is one of these.</summary>
-    public static bool Has(CommandInfo info, byte[][] arguments) =>
-        info.Kind == CommandKind.Listen
-        || (
-            info.Name == "client"
-            && arguments.Length > 1
-            && Call.Option(arguments[1]) is "TRACKING" or "CACHING" or "GETREDIR"
-        );
+    /// <summary>Returns true if this class executes the command.</summary>
+    public static bool Handles(CommandInfo info, byte[][] arguments)
+    {
+        if (info.Name == "client" && arguments.Length > 1)
+        {
+            return Call.Option(arguments[1]) is "TRACKING" or "CACHING" or "GETREDIR";
+        }
+
+        return info.Kind == CommandKind.Listen;
+    }
 
     /// <summary>Returns the error if a client may not use a channel or a pattern, or null.</summary>
-    public static string? Check(IClient client, byte[] name, bool isPattern) =>
-        !(isPattern ? Glob.PrefixOf(name) : name).StartsWith(Encoding.UTF8.GetBytes(client.Prefix))
-            ? $"NOPERM this token is only for channels that begin with '{client.Prefix}'"
-        : isPattern ? Glob.Check(name)
-        : name.Length > MessageRouter.MaxChannelBytes
-            ? $"ERR a channel may have at most {MessageRouter.MaxChannelBytes} bytes"
-        : null;
+    public static string? CheckChannel(IClient client, byte[] name, bool isPattern)
+    {
+        ReadOnlySpan<byte> literalStart = isPattern ? Glob.PrefixOf(name) : name;
+        if (!literalStart.StartsWith(Encoding.UTF8.GetBytes(client.Prefix)))
+        {
+            return $"NOPERM this token is only for channels that begin with '{client.Prefix}'";
+        }
+
+        if (isPattern)
+        {
+            return Glob.Check(name);
+        }
+
+        if (name.Length > MessageRouter.MaxChannelBytes)
+        {
+            return $"ERR a channel may have at most {MessageRouter.MaxChannelBytes} bytes";
+        }
+
+        return null;
+    }
 
     /// <summary>Executes a command. Writes its replies, or returns the error.</summary>
     public async Task<string?> ExecuteAsync(string name, byte[][] arguments)
     {
-        string[] names = [.. arguments.Skip(1).Select(Encoding.Latin1.GetString)];
-        bool arePatterns = name[0] == 'p';
-        switch (name, arguments.Length > 1 ? Call.Option(arguments[1]) : "", arguments.Length)
+        string subcommand = arguments.Length > 1 ? Call.Option(arguments[1]) : "";
+        switch (name, subcommand)
         {
-            case ("subscribe" or "psubscribe", _, _):
-                string? error = FindError(arguments[1..], arePatterns)
-                    ?? BecomeSubscriber()
-                    ?? await backend.Messages.SubscribeAsync(mailbox, names, arePatterns, (one, count) =>
-                        Confirm(name, one, count)
-                    );
-                HoldConfirmations();
+            case ("subscribe" or "psubscribe", _):
+                string? error = await SubscribeAsync(name, arguments[1..]);
+                ReserveConfirmations();
                 return error;
-            case ("unsubscribe" or "punsubscribe", _, _):
-                List<(string? Name, int Count)> removed = backend.Messages.Unsubscribe(mailbox, names, arePatterns);
-                // After the last confirmation, a client of RESP2 would take a message for a reply.
-                mailbox.MoveTo(replies, int.MaxValue);
-                removed.ForEach(one => Confirm(name, one.Name, one.Count));
-                HoldConfirmations();
+            case ("unsubscribe" or "punsubscribe", _):
+                Unsubscribe(name, arguments[1..]);
+                ReserveConfirmations();
                 return null;
-            case ("pubsub", "NUMSUB", <= 2 + MaxNames):
-                return FindError(arguments[2..], arePatterns: false) ?? await CountAsync(arguments[2..]);
-            case ("pubsub", "CHANNELS", <= 3):
-                return await ListAsync(arguments.Length == 3 ? arguments[2] : [(byte)'*']);
-            case ("pubsub", "NUMPAT", 2):
+            case ("pubsub", "NUMSUB") when arguments.Length <= 2 + MaxNames:
+                return await CountSubscribersAsync(arguments[2..]);
+            case ("pubsub", "CHANNELS") when arguments.Length <= 3:
+                byte[] pattern = arguments.Length == 3 ? arguments[2] : "*"u8.ToArray();
+                return await ListChannelsAsync(pattern);
+            case ("pubsub", "NUMPAT") when arguments.Length == 2:
                 replies.Integer(backend.Messages.Names(arePatterns: true).Length);
                 return null;
-            case ("client", "TRACKING", > 2):
-                return await TrackAsync(arguments) ?? Ok();
-            case ("client", "CACHING", 3): // all reads are tracked, which only causes more invalidations
-                return Tracking is null
-                    ? "ERR CLIENT CACHING can be called only when the client is in tracking mode"
-                    : Ok();
-            case ("client", "GETREDIR", 2):
+            case ("client", "TRACKING") when arguments.Length > 2:
+                return await SetTrackingAsync(arguments);
+            case ("client", "CACHING") when arguments.Length == 3:
+                return AcceptCaching();
+            case ("client", "GETREDIR") when arguments.Length == 2:
                 replies.Integer(Tracking?.Redirect ?? -1);
                 return null;
             default:
@@ -90,33 +96,75 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     /// <summary>Ends all subscriptions and the tracking.</summary>
     public void Reset()
     {
-        backend.Messages.Unsubscribe(mailbox, [], arePatterns: false);
-        backend.Messages.Unsubscribe(mailbox, [], arePatterns: true);
+        backend.Messages.Unsubscribe(mailbox, names: [], arePatterns: false);
+        backend.Messages.Unsubscribe(mailbox, names: [], arePatterns: true);
         _subscriptions = 0;
         StopTracking();
     }
 
-    private string? FindError(byte[][] names, bool arePatterns) =>
-        names.Length > Command.MaxKeys
-            ? $"ERR a command may have at most {Command.MaxKeys} channels"
-            : names
-                .Select(name => Check(mailbox.Client, name, arePatterns))
-                .FirstOrDefault(static error => error is not null);
+    private Task<string?> SubscribeAsync(string command, byte[][] channels)
+    {
+        bool arePatterns = command == "psubscribe";
+        if (CheckChannels(channels, arePatterns) is { } error)
+        {
+            return Task.FromResult<string?>(error);
+        }
 
-    private string? BecomeSubscriber() => mailbox.Client.TryBecomeSubscriber() ? null : Errors.MaxClients;
+        if (!mailbox.Client.TryBecomeSubscriber())
+        {
+            return Task.FromResult<string?>(Errors.MaxClients);
+        }
+
+        string[] names = [.. channels.Select(Encoding.Latin1.GetString)];
+        return backend.Messages.SubscribeAsync(mailbox, names, arePatterns, ConfirmOne);
+
+        void ConfirmOne(string name, int count) => Confirm(command, name, count);
+    }
+
+    private void Unsubscribe(string command, byte[][] channels)
+    {
+        bool arePatterns = command == "punsubscribe";
+        string[] names = [.. channels.Select(Encoding.Latin1.GetString)];
+        List<Unsubscribed> removed = backend.Messages.Unsubscribe(mailbox, names, arePatterns);
+
+        // The waiting messages go first. After the last confirmation, a RESP2 client would mistake them for replies.
+        mailbox.MoveTo(replies, maxBytes: int.MaxValue);
+        foreach (Unsubscribed subscription in removed)
+        {
+            Confirm(command, subscription.Name, subscription.Remaining);
+        }
+    }
+
+    private string? CheckChannels(byte[][] names, bool arePatterns)
+    {
+        if (names.Length > Command.MaxKeys)
+        {
+            return $"ERR a command may have at most {Command.MaxKeys} channels";
+        }
+
+        foreach (byte[] name in names)
+        {
+            if (CheckChannel(mailbox.Client, name, arePatterns) is { } error)
+            {
+                return error;
+            }
+        }
+
+        return null;
+    }
 
     private void Confirm(string command, string? name, int count)
     {
         _subscriptions = count;
-        replies.Push("3\r\n"u8, []);
+        replies.Push(head: "3\r\n"u8, tail: []); // its three elements follow
         replies.Bulk(command);
         replies.Item(name);
         replies.Integer(count);
     }
 
-    // Confirmations need memory as other pushes do.
-    // Otherwise each client that does not read could keep megabytes beyond the limit.
-    private void HoldConfirmations()
+    // Confirmations count against the memory limit, like other pushes. Otherwise each client that does not read could
+    // keep megabytes beyond the limit.
+    private void ReserveConfirmations()
     {
         if (!mailbox.Client.TryHoldReplies(replies.Length))
         {
@@ -124,22 +172,21 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         }
     }
 
-    private string? Ok()
+    private async Task<string?> CountSubscribersAsync(byte[][] channels)
     {
-        replies.Ok();
-        return null;
-    }
-
-    private async Task<string?> CountAsync(byte[][] channels)
-    {
-        (int[]? counts, string? error) = await backend.Messages.CountAsync(channels);
-        if (counts is null)
+        if (CheckChannels(channels, arePatterns: false) is { } error)
         {
             return error;
         }
 
+        PublishOutcome outcome = await backend.Messages.CountAsync(channels);
+        if (outcome.Receivers is null)
+        {
+            return outcome.Error;
+        }
+
         replies.Array(2 * channels.Length);
-        foreach ((byte[] channel, int count) in channels.Zip(counts))
+        foreach ((byte[] channel, int count) in channels.Zip(outcome.Receivers))
         {
             replies.Bulk(channel);
             replies.Integer(count);
@@ -148,7 +195,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         return null;
     }
 
-    private async Task<string?> ListAsync(byte[] pattern)
+    private async Task<string?> ListChannelsAsync(byte[] pattern)
     {
         if (Glob.Check(pattern) is { } error)
         {
@@ -156,80 +203,158 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         }
 
         var matching = new List<byte[]>();
-        foreach (string[] some in backend.Messages.Names(arePatterns: false).Chunk(Pipeline.MaxCommandsAtOnce))
+        foreach (string[] chunk in backend.Messages.Names(arePatterns: false).Chunk(Pipeline.MaxCommandsAtOnce))
         {
             await mailbox.Client.YieldAsync();
-            matching.AddRange(
-                some.Select(Encoding.Latin1.GetBytes)
-                    .Where(name => Check(mailbox.Client, name, false) is null && Glob.Matches(pattern, name))
-            );
+            foreach (byte[] channel in chunk.Select(Encoding.Latin1.GetBytes))
+            {
+                bool isAllowed = CheckChannel(mailbox.Client, channel, isPattern: false) is null;
+                if (isAllowed && Glob.Matches(pattern, channel))
+                {
+                    matching.Add(channel);
+                }
+            }
         }
 
-        if (
-            !mailbox.Client.TryHoldReplies(
-                replies.Length + matching.Sum(static name => name.Length + Command.ArgumentOverheadBytes)
-            )
-        )
+        int channelBytes = matching.Sum(static channel => channel.Length + Command.ArgumentOverheadBytes);
+        if (!mailbox.Client.TryHoldReplies(replies.Length + channelBytes))
         {
             return Errors.NoMemory;
         }
 
         replies.Array(matching.Count);
-        matching.ForEach(name => replies.Bulk(name));
+        matching.ForEach(channel => replies.Bulk(channel));
         return null;
     }
 
-    private async Task<string?> TrackAsync(byte[][] arguments)
+    // CLIENT CACHING has no effect, because all reads are tracked. The client only gets more invalidations than it
+    // needs.
+    private string? AcceptCaching()
     {
-        (long redirect, bool isBroadcast, List<string> prefixes) = (0, false, []);
-        for (int i = 3; i < arguments.Length; i++)
+        if (Tracking is null)
         {
-            switch (Call.Option(arguments[i]), i + 1 < arguments.Length)
-            {
-                case ("REDIRECT", true) when Numbers.TryParse(arguments[++i], out redirect):
-                case ("OPTIN" or "OPTOUT" or "NOLOOP", _):
-                    break;
-                case ("PREFIX", true):
-                    prefixes.Add(Encoding.Latin1.GetString(arguments[++i]));
-                    break;
-                case ("BCAST", _):
-                    isBroadcast = true;
-                    break;
-                default:
-                    return Errors.Syntax;
-            }
+            return "ERR CLIENT CACHING can be called only when the client is in tracking mode";
         }
 
-        string? error = Call.Option(arguments[2]) switch
+        replies.Ok();
+        return null;
+    }
+
+    // CLIENT TRACKING ON|OFF [options]
+    private async Task<string?> SetTrackingAsync(byte[][] arguments)
+    {
+        TrackingOptions? options = ParseTrackingOptions(arguments);
+        string mode = Call.Option(arguments[2]);
+        if (options is null || mode is not ("ON" or "OFF"))
         {
-            "OFF" => null,
-            not "ON" => Errors.Syntax,
-            _ when prefixes.Count > 0 && !isBroadcast => "ERR PREFIX option requires BCAST mode to be enabled",
-            _ when prefixes.Count > MaxNames || prefixes.Exists(static prefix => prefix.Length > KeyRules.MaxBytes) =>
-                $"ERR at most {MaxNames} prefixes of at most {KeyRules.MaxBytes} bytes are allowed",
-            _ when redirect == 0 && replies.Protocol == 2 =>
-                "ERR CLIENT TRACKING needs HELLO 3, or the option REDIRECT",
-            _ when redirect != 0
-                    && backend.Messages.Find(KeyTracker.Channel, int.CreateSaturating(redirect))?.Client.Prefix
-                        != mailbox.Client.Prefix =>
-                $"ERR The client ID you want redirect to does not exist in this process, or has not subscribed to {KeyTracker.Channel}",
-            _ when Tracking?.IsBroadcast == !isBroadcast =>
-                "ERR You can't switch BCAST mode on/off before disabling tracking for this client",
-            _ => null,
-        };
-        if (error is null && Call.Option(arguments[2]) == "ON")
-        {
-            Tracking tracking = Tracking ?? new Tracking(mailbox, isBroadcast);
-            string[] names = isBroadcast && prefixes.Count == 0 ? [""] : [.. prefixes];
-            error = BecomeSubscriber() ?? await backend.Tracker.AddAsync(tracking, names, (int)redirect);
-            Tracking = error is null ? tracking : Tracking;
+            return Errors.Syntax;
         }
-        else if (error is null)
+
+        if (mode == "OFF")
         {
             StopTracking();
+            replies.Ok();
+            return null;
+        }
+
+        string? error = CheckTrackingOptions(options);
+        if (error is not null)
+        {
+            return error;
+        }
+
+        if (!mailbox.Client.TryBecomeSubscriber())
+        {
+            return Errors.MaxClients;
+        }
+
+        // BCAST without a prefix tracks all keys.
+        bool tracksAllKeys = options.IsBroadcast && options.Prefixes.Count == 0;
+        string[] prefixes = tracksAllKeys ? [""] : [.. options.Prefixes];
+        Tracking tracking = Tracking ?? new Tracking(mailbox, options.IsBroadcast);
+        error = await backend.Tracker.AddAsync(tracking, prefixes, (int)options.Redirect);
+        if (error is null)
+        {
+            Tracking = tracking;
+            replies.Ok();
         }
 
         return error;
+    }
+
+    // Returns null for a syntax error.
+    private static TrackingOptions? ParseTrackingOptions(byte[][] arguments)
+    {
+        long redirect = 0;
+        bool isBroadcast = false;
+        List<string> prefixes = [];
+        for (int i = 3; i < arguments.Length; i++)
+        {
+            bool hasValue = i + 1 < arguments.Length;
+            switch (Call.Option(arguments[i]))
+            {
+                case "REDIRECT" when hasValue:
+                    i++;
+                    if (!Numbers.TryParse(arguments[i], out redirect))
+                    {
+                        return null;
+                    }
+
+                    break;
+                case "PREFIX" when hasValue:
+                    i++;
+                    prefixes.Add(Encoding.Latin1.GetString(arguments[i]));
+                    break;
+                case "BCAST":
+                    isBroadcast = true;
+                    break;
+                case "OPTIN" or "OPTOUT" or "NOLOOP": // accepted and ignored
+                    break;
+                default:
+                    return null;
+            }
+        }
+
+        return new TrackingOptions(redirect, isBroadcast, prefixes);
+    }
+
+    private string? CheckTrackingOptions(TrackingOptions options)
+    {
+        List<string> prefixes = options.Prefixes;
+        if (prefixes.Count > 0 && !options.IsBroadcast)
+        {
+            return "ERR PREFIX option requires BCAST mode to be enabled";
+        }
+
+        if (prefixes.Count > MaxNames || prefixes.Exists(static prefix => prefix.Length > KeyRules.MaxBytes))
+        {
+            return $"ERR at most {MaxNames} prefixes of at most {KeyRules.MaxBytes} bytes are allowed";
+        }
+
+        if (options.Redirect == 0 && replies.Protocol == 2)
+        {
+            return "ERR CLIENT TRACKING needs HELLO 3, or the option REDIRECT";
+        }
+
+        if (options.Redirect != 0 && !CanRedirectTo(options.Redirect))
+        {
+            return "ERR The client ID you want redirect to does not exist in this process, "
+                + $"or has not subscribed to {KeyTracker.Channel}";
+        }
+
+        if (Tracking is not null && Tracking.IsBroadcast != options.IsBroadcast)
+        {
+            return "ERR You can't switch BCAST mode on/off before disabling tracking for this client";
+        }
+
+        return null;
+    }
+
+    // The tokens of both clients must have the same prefix. Otherwise the target would see keys that it may not read.
+    private bool CanRedirectTo(long sessionId)
+    {
+        Mailbox? target = backend.Messages.FindSubscriber(KeyTracker.Channel, int.CreateSaturating(sessionId));
+        return target is not null && target.Client.Prefix == mailbox.Client.Prefix;
     }
 
     private void StopTracking()
@@ -240,4 +365,6 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
             Tracking = null;
         }
     }
+
+    private sealed record TrackingOptions(long Redirect, bool IsBroadcast, List<string> Prefixes);
 }

@@ -4,20 +4,22 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Pushes;
 
 /// <summary>
-/// Creates the pushes of a process, and limits their memory. Mailboxes share them, so all together hold at most
+/// Creates the pushes of a process, and limits their memory. Mailboxes share the pushes, so together they hold at most
 /// <see cref="MaxLagBytes"/>. A client that lags behind further is disconnected. Thread-safe.
 /// </summary>
 internal sealed class PushMessages
 {
-    /// <summary>The bytes of later pushes after which one must have left its mailbox.</summary>
+    /// <summary>
+    /// The maximum bytes of pushes that the process may create while an older push waits in a mailbox.
+    /// </summary>
     public const int MaxLagBytes = 16 << 20;
 
-    // It also limits the length of a mailbox's queue.
+    // Counted for each push, so that MaxLagBytes also limits the number of pushes in a mailbox.
     private const int OverheadBytes = 256;
     private const int CheckEveryBytes = 1 << 20;
 
-    private readonly HashSet<Mailbox> _mailboxes = []; // locks itself
-    private long _position; // interlocked
+    private readonly HashSet<Mailbox> _mailboxes = []; // guarded by a lock on itself
+    private long _position; // the total bytes of all pushes; interlocked
 
     public void Add(Mailbox mailbox)
     {
@@ -37,8 +39,8 @@ internal sealed class PushMessages
 
     /// <summary>Creates a push.</summary>
     /// <param name="tail">Its last element.</param>
-    /// <param name="isTailCounted">Whether an earlier push shares that.</param>
-    /// <param name="words">The elements in front of it.</param>
+    /// <param name="isTailCounted">True if an earlier push shares the tail, so its memory is already counted.</param>
+    /// <param name="words">The elements in front of the tail.</param>
     public Push Create(byte[] tail, bool isTailCounted, params ReadOnlySpan<string> words)
     {
         var head = new RespWriter();
@@ -50,17 +52,27 @@ internal sealed class PushMessages
 
         long bytes = OverheadBytes + head.Length + (isTailCounted ? 0 : tail.Length);
         long position = Interlocked.Add(ref _position, bytes);
-        if (position / CheckEveryBytes != (position - bytes) / CheckEveryBytes)
+        long previousPosition = position - bytes;
+        bool isCheckDue = position / CheckEveryBytes != previousPosition / CheckEveryBytes;
+        if (isCheckDue)
         {
-            Mailbox[] late;
-            lock (_mailboxes)
-            {
-                late = [.. _mailboxes.Where(mailbox => mailbox.Oldest < position - MaxLagBytes)];
-            }
-
-            Array.ForEach(late, static mailbox => mailbox.Close());
+            CloseLaggingMailboxes(position);
         }
 
         return new Push(head.Take(), tail, position);
+    }
+
+    private void CloseLaggingMailboxes(long position)
+    {
+        Mailbox[] lagging;
+        lock (_mailboxes)
+        {
+            lagging = [.. _mailboxes.Where(mailbox => mailbox.OldestPosition < position - MaxLagBytes)];
+        }
+
+        foreach (Mailbox mailbox in lagging)
+        {
+            mailbox.Close();
+        }
     }
 }

@@ -10,11 +10,11 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// The cluster as all sessions of a process use it. No call takes longer than <see cref="MaxWait"/>. Thread-safe.
+/// Calls the cluster for all sessions of a process. No call takes longer than <see cref="MaxWait"/>. Thread-safe.
 /// </summary>
 /// <param name="store">The node or the gateway. For messages it must also be an <see cref="IMessageBus"/>.</param>
 /// <param name="time">The clock.</param>
-/// <param name="random">Creates tokens. Thread-safe if sessions run on several threads.</param>
+/// <param name="random">Creates idempotency tokens. It must be thread-safe if sessions run on several threads.</param>
 /// <param name="logger">The log.</param>
 internal sealed class Backend(IDiststore store, TimeProvider time, Random random, ILogger logger)
 {
@@ -32,21 +32,23 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <summary>The pause before an attempt is repeated.</summary>
     public static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
 
+    private const int HashBytes = 32; // SHA-256
     private const string TooSlow = "no primary answered in time";
 
-    // No attempt begins later. A run that was never sent then ends in time to say that nothing was done.
-    private static readonly TimeSpan LastAttempt = MaxWait - TimeSpan.FromMilliseconds(250);
+    // No attempt begins after this time. It is below MaxWait, so a run that was never sent fails with "nothing was
+    // done" and not with an unknown outcome.
+    private static readonly TimeSpan AttemptDeadline = MaxWait - TimeSpan.FromMilliseconds(250);
 
-    private static readonly ReadResult LateRead = new(ReadOutcome.Unavailable, null, "", TooSlow);
-    private static readonly byte[] NoFingerprint = new byte[32];
+    private static readonly ReadResult TimedOutRead = new(ReadOutcome.Unavailable, Entry: null, Node: "", TooSlow);
+    private static readonly byte[] NoFingerprint = new byte[HashBytes];
 
-    private readonly RecentPosition _position = new(time);
-    private int _sessions; // interlocked
+    private readonly RecentPosition _recentPosition = new(time);
+    private int _lastSessionId; // interlocked
 
     /// <summary>The maximum length of a value, in bytes.</summary>
     public required int MaxValueBytes { get; init; }
 
-    /// <summary>Whether clients may delete all keys of database 0.</summary>
+    /// <summary>True if clients may delete all keys of database 0.</summary>
     public bool AllowsFlush { get; init; }
 
     /// <summary>Ends the work in the background.</summary>
@@ -74,20 +76,22 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
 
     public ILogger Logger => logger;
 
-    /// <summary>Starts a loop that outlives the request that has caused it. It must handle its exceptions.</summary>
+    /// <summary>Starts a loop that outlives the current request. The loop must handle its exceptions.</summary>
     public static void RunInBackground(Func<Task> loop) =>
         ThreadPool.UnsafeQueueUserWorkItem(static loop => _ = loop(), loop, preferLocal: false);
 
     /// <summary>Returns the id of a new session.</summary>
-    public int NextId() => Interlocked.Increment(ref _sessions);
+    public int NextId() => Interlocked.Increment(ref _lastSessionId);
 
     /// <summary>Returns an id for <see cref="ListQuery.Snapshot"/>.</summary>
     public Guid NewSnapshotId() => RandomIds.Create(random);
 
-    /// <summary>Sends a run to the primary. Repeats it under its token after a failover.</summary>
+    /// <summary>Sends a run to the primary. After a failover, repeats it with the same idempotency token.</summary>
     /// <param name="commands">At least one command.</param>
-    /// <param name="mayWrite">Whether one of them may write.</param>
-    /// <param name="unsettled">The token of an earlier run of this client that may still be on its way.</param>
+    /// <param name="mayWrite">True if one of them may write.</param>
+    /// <param name="unsettled">
+    /// The token of an earlier run of this client whose outcome is unknown. That run may still take effect.
+    /// </param>
     /// <param name="began">The timestamp at which the client's command began, if that was earlier.</param>
     /// <param name="clientGone">Shortens the wait to <see cref="MaxWaitWithoutClient"/>.</param>
     public async Task<RunOutcome> RunAsync(
@@ -99,20 +103,24 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     )
     {
         began ??= time.GetTimestamp();
-        if (mayWrite && unsettled is not null && await SettleAsync(unsettled, began.Value) is { } failure)
+        if (mayWrite && unsettled is not null)
         {
-            return failure;
+            RunOutcome? failure = await SettleAsync(unsettled, began.Value);
+            if (failure is not null)
+            {
+                return failure.Value;
+            }
         }
 
-        RunOutcome outcome = await SendAsync(
-            Transaction.OfRun(commands, mayWrite ? NewToken() : null, MaxValueBytes),
-            began.Value,
-            clientGone
-        );
+        IdempotencyToken? token = mayWrite ? NewToken() : null;
+        Transaction run = Transaction.OfRun(commands, token, MaxValueBytes);
+        RunOutcome outcome = await SendAsync(run, began.Value, clientGone);
+
+        // A run that only reads has not settled the earlier one.
         return mayWrite ? outcome : outcome with { Unsettled = unsettled };
     }
 
-    /// <summary>The same for scripts, and for transactions with scripts.</summary>
+    /// <summary>Like <see cref="RunAsync"/>, but for scripts and for transactions with scripts.</summary>
     public async Task<RunOutcome> RunScriptsAsync(
         Command[] commands,
         IdempotencyToken? unsettled,
@@ -120,9 +128,13 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     )
     {
         long began = time.GetTimestamp();
-        if (unsettled is not null && await SettleAsync(unsettled, began) is { } failure)
+        if (unsettled is not null)
         {
-            return failure;
+            RunOutcome? failure = await SettleAsync(unsettled, began);
+            if (failure is not null)
+            {
+                return failure.Value;
+            }
         }
 
         var resolved = new List<Command>(commands.Length);
@@ -137,11 +149,21 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <summary>Publishes the messages of PUBLISH commands.</summary>
     public async Task<RunOutcome> PublishAsync(Command[] commands, IdempotencyToken? unsettled)
     {
-        (int[]? counts, string? error) = await Messages.PublishAsync(
-            [.. commands.Select(static command => new Message(command.Arguments[1], command.Arguments[2]))],
-            time.GetTimestamp()
-        );
-        return new RunOutcome(counts is null ? null : new RunResult([.. counts.Select(ReplyOf)], []), error, unsettled);
+        Message[] messages =
+        [
+            .. commands.Select(static command => new Message(
+                Channel: command.Arguments[1],
+                Payload: command.Arguments[2]
+            )),
+        ];
+        PublishOutcome outcome = await Messages.PublishAsync(messages, time.GetTimestamp());
+        if (outcome.Receivers is null)
+        {
+            return new RunOutcome(Result: null, outcome.Error, unsettled);
+        }
+
+        var result = new RunResult([.. outcome.Receivers.Select(ReplyOf)], Versions: []);
+        return new RunOutcome(result, Unsettled: unsettled);
 
         static byte[] ReplyOf(int count) => RespWriter.Encode(reply => reply.Integer(count));
     }
@@ -152,28 +174,38 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         // Otherwise a transaction with thousands of scripts would start all its remaining reads at once.
         if (began is { } timestamp && time.GetElapsedTime(timestamp) >= MaxWait)
         {
-            return new(LateRead);
+            return ValueTask.FromResult(TimedOutRead);
         }
 
         ValueTask<ReadResult> read = store.GetAsync(key, OptionsOf(isStrong));
-        return read.IsCompletedSuccessfully ? read : WithinAsync(read, began ?? time.GetTimestamp(), LateRead);
+        if (read.IsCompletedSuccessfully)
+        {
+            return read;
+        }
+
+        return WithinAsync(read, began ?? time.GetTimestamp(), TimedOutRead);
     }
 
-    /// <summary>Reads the first of many keys, at least one. A strong read returns them from one state.</summary>
+    /// <summary>
+    /// Reads as many of the keys as fit into one result, at least one. A strong read returns them from one state.
+    /// </summary>
     public ValueTask<MultiGetResult> GetManyAsync(string[] keys, bool isStrong) =>
         WithinAsync(
             store.ReadManyAsync(new MultiGetRequest(keys, OptionsOf(isStrong))),
             time.GetTimestamp(),
-            new MultiGetResult(LateRead, [], null)
+            new MultiGetResult(TimedOutRead, Entries: [], Next: null)
         );
 
     /// <summary>Lists a page of keys for a command that <paramref name="began"/> at that timestamp.</summary>
-    public ValueTask<ListResult> ListAsync(ListQuery query, long began) =>
-        WithinAsync(store.ListAsync(query), began, new ListResult(false, [], null, default, "", TooSlow));
+    public ValueTask<ListResult> ListAsync(ListQuery query, long began)
+    {
+        var timedOut = new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Node: "", TooSlow);
+        return WithinAsync(store.ListAsync(query), began, timedOut);
+    }
 
     /// <summary>
-    /// Returns the result of a call, or <paramref name="late"/> if the wait of a command that began at that timestamp
-    /// ends first.
+    /// Returns the result of a call, or <paramref name="late"/> if <see cref="MaxWait"/> has passed since the timestamp
+    /// <paramref name="began"/>.
     /// </summary>
     public async ValueTask<T> WithinAsync<T>(ValueTask<T> call, long began, T late)
     {
@@ -186,37 +218,41 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         await ((Task)result)
             .WaitAsync(TimeLeft(began, MaxWait), time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
-        return result.IsCompleted ? await result : late;
+        if (!result.IsCompleted)
+        {
+            return late;
+        }
+
+        return await result;
     }
 
-    // The port for the newest values never reads a copy, so it keeps none.
+    // A strong read never uses a copy, so it stores none.
     private static ReadOptions OptionsOf(bool isStrong) => new(IsStrong: isStrong, NoStore: isStrong);
 
-    // An empty run uses up the token of an earlier one. Otherwise that could arrive later, and overwrite the next one.
-    // Returns the failure, or null.
+    // Settles a run whose outcome is unknown: sends an empty run with the same token, so the primary ignores the
+    // original if it arrives later. Otherwise it could overwrite the client's next write. Returns the failure, or null.
     private async Task<RunOutcome?> SettleAsync(IdempotencyToken unsettled, long began)
     {
-        Transaction empty = Transaction.OfRun([InternalCommands.Literal([])], unsettled, MaxValueBytes) with
-        {
-            IsRepeat = true,
-        };
+        Command noOp = InternalCommands.Literal([]);
+        Transaction empty = Transaction.OfRun([noOp], unsettled, MaxValueBytes) with { IsRepeat = true };
         RunOutcome outcome = await SendAsync(empty, began, CancellationToken.None);
-        return outcome.Unsettled is null ? null : new RunOutcome(null, Errors.NothingDone(TooSlow), unsettled);
+        return outcome.Unsettled is null ? null : RunOutcome.Failed(Errors.NothingDone(TooSlow), unsettled);
     }
 
-    // From the first unknown outcome on, the run is a repeat, and keeps its position.
+    // After the first unknown outcome, the run is marked as a repeat. Its token then keeps its committed position, so
+    // that the primary can tell whether the idempotency record may have expired.
     private async ValueTask<RunOutcome> SendAsync(Transaction run, long began, CancellationToken clientGone)
     {
-        TimeSpan left = TimeLeft(began, LastAttempt);
-        if (left == TimeSpan.Zero)
+        TimeSpan timeLeft = TimeLeft(began, AttemptDeadline);
+        if (timeLeft == TimeSpan.Zero)
         {
             return Failure(run, TooSlow);
         }
 
-        using var attempts = new CancellationTokenSource(left, time);
-        using CancellationTokenRegistration shortens = clientGone.UnsafeRegister(
+        using var attempts = new CancellationTokenSource(timeLeft, time);
+        using CancellationTokenRegistration onClientGone = clientGone.UnsafeRegister(
             _ => attempts.CancelAfter(TimeLeft(began, MaxWaitWithoutClient)),
-            null
+            state: null
         );
         while (true)
         {
@@ -225,7 +261,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
                 began,
                 new WriteResult(WriteOutcome.Unknown, default, "", TooSlow)
             );
-            _position.Update(result);
+            _recentPosition.Update(result);
             if (result.Run is not null)
             {
                 return new RunOutcome(result.Run);
@@ -234,7 +270,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
             if (result.Outcome == WriteOutcome.Outdated && run.IsRepeat)
             {
                 // No attempt can take effect from now on, so the token is settled.
-                return new RunOutcome(null, Errors.Unknown("the primary no longer remembers its outcome"));
+                return RunOutcome.Failed(Errors.Unknown("the primary no longer remembers its outcome"));
             }
 
             if (result.Outcome == WriteOutcome.ConditionFailed)
@@ -247,7 +283,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
                 run = run with { IsRepeat = true };
             }
 
-            if (attempts.IsCancellationRequested || time.GetElapsedTime(began) + RetryPause >= LastAttempt)
+            if (attempts.IsCancellationRequested || time.GetElapsedTime(began) + RetryPause >= AttemptDeadline)
             {
                 return Failure(run, result.Detail ?? TooSlow);
             }
@@ -265,27 +301,37 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
 
     private TimeSpan TimeLeft(long began, TimeSpan limit)
     {
-        TimeSpan left = limit - time.GetElapsedTime(began);
-        return left > TimeSpan.Zero ? left : TimeSpan.Zero;
+        TimeSpan timeLeft = limit - time.GetElapsedTime(began);
+        return timeLeft > TimeSpan.Zero ? timeLeft : TimeSpan.Zero;
     }
 
     private static RunOutcome Failure(Transaction run, string reason) =>
         run.IsRepeat
-            ? new RunOutcome(null, Errors.Unknown(reason), run.IdempotencyToken)
-            : new RunOutcome(null, Errors.NothingDone(reason));
+            ? RunOutcome.Failed(Errors.Unknown(reason), run.IdempotencyToken)
+            : RunOutcome.Failed(Errors.NothingDone(reason));
 
     private IdempotencyToken NewToken()
     {
-        Span<byte> hash = stackalloc byte[32];
+        Span<byte> hash = stackalloc byte[HashBytes];
         random.NextBytes(hash);
-        return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash), NoFingerprint, MaxWait, _position.Value);
+        return new IdempotencyToken(
+            InternalKeys.IdempotencyRecord(hash),
+            NoFingerprint,
+            MaxWait,
+            _recentPosition.Value
+        );
     }
 }
 
-/// <summary>How a run has ended.</summary>
+/// <summary>The outcome of a run.</summary>
 /// <param name="Result">Its result, if the primary has answered.</param>
 /// <param name="Error">
 /// Otherwise the error. It begins with UNKNOWN if the run may take effect, and else with LOADING.
 /// </param>
 /// <param name="Unsettled">The token of a run that may still take effect. Pass it with the client's next run.</param>
-internal readonly record struct RunOutcome(RunResult? Result, string? Error = null, IdempotencyToken? Unsettled = null);
+internal readonly record struct RunOutcome(RunResult? Result, string? Error = null, IdempotencyToken? Unsettled = null)
+{
+    /// <summary>Returns the outcome of a run without a result.</summary>
+    public static RunOutcome Failed(string error, IdempotencyToken? unsettled = null) =>
+        new(Result: null, error, unsettled);
+}

@@ -8,16 +8,17 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// One FLUSHDB, FLUSHALL or SCRIPT FLUSH. It lists the keys of a snapshot, page by page, and deletes them whatever
-/// their versions are. It ends with its reply: nothing goes on in the background. Not thread-safe.
+/// Executes one FLUSHDB, FLUSHALL or SCRIPT FLUSH. It lists the keys of a snapshot, page by page, and deletes them
+/// whatever their versions are. It ends with its reply: nothing goes on in the background. Not thread-safe.
 /// </summary>
 /// <param name="backend">The cluster.</param>
 /// <param name="client">The connection.</param>
 /// <param name="database">The client's database.</param>
-/// <param name="unsettled">The token of an earlier run of this client that may still be on its way.</param>
+/// <param name="unsettled">The token of an earlier run of this client that may still take effect.</param>
 internal sealed partial class Flush(Backend backend, IClient client, int database, IdempotencyToken? unsettled)
 {
-    // A flush that has begun to delete outlasts a failover. It ends if no page succeeds for so long.
+    // A flush that has begun to delete retries, so it survives a failover. It gives up after this time without
+    // progress.
     private static readonly TimeSpan MaxStall = TimeSpan.FromMinutes(1);
 
     private readonly long _began = backend.Time.GetTimestamp();
@@ -30,8 +31,11 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         client.Gone.IsCancellationRequested && backend.Time.GetElapsedTime(_began) >= Backend.MaxWaitWithoutClient;
 
     /// <summary>Returns whether a command is a flush.</summary>
-    public static bool Is(string name, byte[][] arguments) =>
-        name is "flushdb" or "flushall" || (name == "script" && Call.Option(arguments[1]) == "FLUSH");
+    public static bool IsFlushCommand(string name, byte[][] arguments)
+    {
+        bool isScriptFlush = name == "script" && Call.Option(arguments[1]) == "FLUSH";
+        return isScriptFlush || name is "flushdb" or "flushall";
+    }
 
     /// <summary>Executes the command. Writes its reply, or returns the error.</summary>
     public async Task<string?> ExecuteAsync(string name, byte[][] arguments, RespWriter reply)
@@ -41,7 +45,7 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
             return refusal;
         }
 
-        if (!backend.Flushes.Wait(0))
+        if (!backend.Flushes.Wait(TimeSpan.Zero))
         {
             return Errors.NothingDone("too many flushes are in progress");
         }
@@ -60,7 +64,7 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
                 return error;
             }
 
-            LogEnded(backend.Logger, Errors.ReasonOf(error));
+            LogEndedEarly(backend.Logger, Errors.ReasonOf(error));
             return Errors.Unknown("the flush has ended early, so some keys may be left; repeat it");
         }
         finally
@@ -76,47 +80,66 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
             return "NOPERM all clients share the scripts, so SCRIPT FLUSH needs a token without a prefix";
         }
 
-        // Database 0 also has configuration and leases, and caches of frameworks flush theirs without a question.
-        bool isShared = name == "flushall" || (name == "flushdb" && database == 0);
-        if (isShared && client.Rights < Rights.Admin)
+        // Database 0 also holds configuration and leases. Some caching libraries send FLUSHDB to clear their cache.
+        bool deletesDatabase0 = name == "flushall" || (name == "flushdb" && database == 0);
+        if (deletesDatabase0 && client.Rights < Rights.Admin)
         {
             return "NOPERM FLUSHALL, and FLUSHDB in database 0, need the token of an admin";
         }
 
-        if (isShared && !backend.AllowsFlush)
+        if (deletesDatabase0 && !backend.AllowsFlush)
         {
             return "ERR FLUSHALL, and FLUSHDB in database 0, also delete the keys of HTTP clients, "
                 + "so they need Redis:AllowFlush=true; or use another database";
         }
 
-        // ASYNC changes nothing: in Redis it delays only the release of the memory.
-        byte[][] options = arguments[(name == "script" ? 2 : 1)..];
-        bool isValid = options is [] || (options is [byte[] option] && Call.Option(option) is "SYNC" or "ASYNC");
+        byte[][] options = name == "script" ? arguments[2..] : arguments[1..];
+        if (options.Length == 0)
+        {
+            return null;
+        }
+
+        // ASYNC is accepted and ignored. In Redis it only delays the release of the memory.
+        bool isValid = options.Length == 1 && Call.Option(options[0]) is "SYNC" or "ASYNC";
         return isValid ? null : Errors.Syntax;
     }
 
     private async Task<string?> DeleteAllAsync(string name)
     {
-        // Otherwise the earlier write could create a key behind the listing.
-        if (Unsettled is not null && await RunAsync(InternalCommands.Literal([])) is { } error)
+        // An empty run settles the earlier one first. Otherwise that could still create a key that the listing misses.
+        if (Unsettled is not null)
         {
-            return error;
+            string? error = await RunAsync(InternalCommands.Literal([]));
+            if (error is not null)
+            {
+                return error;
+            }
         }
 
-        return await (
-            name switch
-            {
-                "script" => DeleteAsync(ScriptStore.Prefix, static _ => true),
-                "flushall" => DeleteAsync("", static key =>
-                    !key.StartsWith(ScriptStore.Prefix, StringComparison.Ordinal)
-                ),
-                _ when database == 0 => DeleteAsync("", static key => Databases.FromStored(0, key) is not null),
-                _ => DeleteAsync(Databases.PrefixOf(database), static _ => true),
-            }
-        );
+        if (name == "script")
+        {
+            return await DeleteAsync(ScriptStore.Prefix, includes: static _ => true);
+        }
+
+        if (name == "flushall")
+        {
+            return await DeleteAsync(prefix: "", includes: static key => !IsScript(key));
+        }
+
+        if (database == 0)
+        {
+            return await DeleteAsync(prefix: "", includes: IsInDatabase0);
+        }
+
+        return await DeleteAsync(Databases.PrefixOf(database), includes: static _ => true);
     }
 
-    // Without the snapshot, clients that add keys faster than the pages delete them would keep it from ending.
+    private static bool IsScript(string storedKey) =>
+        storedKey.StartsWith(ScriptStore.Prefix, StringComparison.Ordinal);
+
+    private static bool IsInDatabase0(string storedKey) => Databases.FromStored(database: 0, storedKey) is not null;
+
+    // Lists a snapshot. Otherwise the flush would never end if clients add keys faster than it deletes them.
     private async Task<string?> DeleteAsync(string prefix, Func<string, bool> includes)
     {
         if (KeyScans.Narrow(prefix, client.Prefix) is not { } allowed)
@@ -124,12 +147,27 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
             return null;
         }
 
-        var query = new ListQuery(allowed, null, ListQuery.MaxLimit, IsStrong: true, Snapshot: backend.NewSnapshotId());
+        var query = new ListQuery(
+            allowed,
+            After: null,
+            ListQuery.MaxLimit,
+            IsStrong: true,
+            Snapshot: backend.NewSnapshotId()
+        );
         long progressAt = backend.Time.GetTimestamp();
         while (!IsAbandoned && !backend.Stopping.IsCancellationRequested)
         {
             ListResult page = await backend.ListAsync(query, backend.Time.GetTimestamp());
-            string? error = page.IsAvailable ? await DeletePageAsync(page, includes) : Errors.NothingDone(page.Detail);
+            string? error;
+            if (page.IsAvailable)
+            {
+                error = await DeletePageAsync(page, includes);
+            }
+            else
+            {
+                error = Errors.NothingDone(page.Detail);
+            }
+
             if (error is null && page.Next is null)
             {
                 return null;
@@ -165,7 +203,11 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         }
 
         string? error = await RunAsync(InternalCommands.Delete(keys));
-        _mayHaveDeleted |= error is null || error.StartsWith("UNKNOWN", StringComparison.Ordinal);
+        if (error is null || error.StartsWith("UNKNOWN", StringComparison.Ordinal))
+        {
+            _mayHaveDeleted = true;
+        }
+
         return error;
     }
 
@@ -181,5 +223,5 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         LogLevel.Warning,
         "A flush of a Redis client has ended before all keys were deleted: {Reason}"
     )]
-    private static partial void LogEnded(ILogger logger, string reason);
+    private static partial void LogEndedEarly(ILogger logger, string reason);
 }

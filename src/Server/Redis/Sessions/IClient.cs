@@ -2,17 +2,17 @@ using Diststore.Server.Redis.Commands;
 
 namespace Diststore.Server.Redis.Sessions;
 
-/// <summary>What a client may do. Each level includes the lower ones.</summary>
+/// <summary>The rights of a client. Each level includes the lower ones.</summary>
 internal enum Rights
 {
-    /// <summary>Only authenticate.</summary>
+    /// <summary>The client may only authenticate.</summary>
     None = 0,
     Read = 1,
     Write = 2,
     Admin = 3,
 }
 
-/// <summary>The connection of a <see cref="Session"/>: its token, its memory and its share of the processor.</summary>
+/// <summary>The connection of a <see cref="Session"/>. It provides authentication, memory and scheduling.</summary>
 internal interface IClient
 {
     /// <summary>The address and the port of the client.</summary>
@@ -24,7 +24,7 @@ internal interface IClient
     /// <summary>The prefix of the stored keys that it may use; empty for all.</summary>
     string Prefix { get; }
 
-    /// <summary>Whether the process has tokens.</summary>
+    /// <summary>True if clients need a token.</summary>
     bool RequiresToken { get; }
 
     /// <summary>Cancelled when the client has closed the connection.</summary>
@@ -38,23 +38,26 @@ internal interface IClient
     /// <summary>Forgets the token.</summary>
     void LogOut();
 
-    /// <summary>Returns whether the replies that are not sent yet may have so many bytes.</summary>
+    /// <summary>Reserves memory for the unsent replies, given their total bytes. Returns false at the limit.</summary>
     bool TryHoldReplies(int bytes);
 
-    /// <summary>Returns whether the waiting commands, with their known replies, may have so many bytes.</summary>
+    /// <summary>
+    /// Reserves memory for the waiting commands and their prepared replies, given their total bytes. Returns false at
+    /// the limit.
+    /// </summary>
     bool TryHoldCommands(int bytes);
 
-    /// <summary>Returns whether the client may subscribe or track keys. Only a part of the connections may.</summary>
+    /// <summary>Counts the client as one that subscribes or tracks keys. Returns false at the limit.</summary>
     bool TryBecomeSubscriber();
 
-    /// <summary>Counts a command, and writes it to the audit log if that is due.</summary>
+    /// <summary>Counts a command, and writes it to the audit log if it is audited.</summary>
     /// <param name="info">The command.</param>
     /// <param name="keys">The stored keys that it names.</param>
-    /// <param name="reply">Its reply; empty if that is no error.</param>
-    /// <param name="isForwarded">Whether another process was called for a read.</param>
+    /// <param name="reply">Its reply. It may be left empty unless it is an error.</param>
+    /// <param name="isForwarded">True if another process was called for a read.</param>
     void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded = false);
 
-    /// <summary>Logs the error of a setup command, for which the connection is closed.</summary>
+    /// <summary>Logs that the connection is closed because a command with <see cref="Step.IsSetup"/> failed.</summary>
     void OnSetupFailed(string error);
 
     /// <summary>Adds the commands that have arrived to the session, without waiting.</summary>

@@ -9,8 +9,8 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// One of the commands that list or count the keys of a database. It reads pages from the primary, on both ports,
-/// and sees only the keys of its token's prefix.
+/// Executes one SCAN, KEYS or DBSIZE. It reads pages from the primary, even on the port for copies. It sees only the
+/// keys that begin with the prefix of the client's token.
 /// </summary>
 internal sealed class KeyScans(Backend backend, IClient client, int database, RespWriter reply)
 {
@@ -26,7 +26,7 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
             _ => CountAsync(),
         };
 
-    /// <summary>Returns the prefix of the keys that have both prefixes; null if there are none.</summary>
+    /// <summary>Returns the longer of two prefixes, or null if no key can begin with both.</summary>
     public static string? Narrow(string prefix, string other)
     {
         if (prefix.StartsWith(other, StringComparison.Ordinal))
@@ -47,97 +47,121 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         }
 
         var keys = new List<byte[]>();
-        long? next = null;
-        if (Narrow(Databases.PrefixOf(database)) is { } prefix)
+        long nextCursor = 0; // 0 ends the scan
+        if (NarrowToToken(Databases.PrefixOf(database)) is { } prefix)
         {
-            ListResult page = await backend.ListAsync(
-                new ListQuery(prefix, null, ListQuery.MaxLimit, IsStrong: true, Cursor: options.Cursor),
-                _began
-            );
+            var query = new ListQuery(prefix, After: null, ListQuery.MaxLimit, IsStrong: true, Cursor: options.Cursor);
+            ListResult page = await backend.ListAsync(query, _began);
             if (!page.IsAvailable)
             {
                 return Errors.NothingDone(page.Detail);
             }
 
-            ListedKey[] typed = Array.FindAll(page.Keys, key =>
-                options.Type is null
-                || options.Type.Equals(
-                    CollectionValues.NameOf(CollectionValues.KindOf(key.ContentType)),
-                    StringComparison.OrdinalIgnoreCase
-                )
-            );
-            await MatchAsync(typed, options.Pattern, keys);
-            next = page.NextCursor;
+            ListedKey[] ofType = Array.FindAll(page.Keys, key => options.Type is null || HasType(key, options.Type));
+            await MatchAsync(ofType, options.Pattern, keys);
+            nextCursor = page.NextCursor ?? 0;
         }
 
-        return WriteKeys(keys, (next ?? 0).ToString(CultureInfo.InvariantCulture));
+        return WriteKeys(keys, nextCursor.ToString(CultureInfo.InvariantCulture));
+    }
+
+    private static bool HasType(ListedKey key, string type)
+    {
+        ValueKind kind = CollectionValues.KindOf(key.ContentType);
+        return type.Equals(CollectionValues.NameOf(kind), StringComparison.OrdinalIgnoreCase);
+    }
+
+    // Returns the text that all matches of a pattern begin with. It ends before the first byte that is zero or not
+    // ASCII, because a stored key may have such bytes in an encoded form.
+    private static string AsciiPrefixOf(byte[] pattern)
+    {
+        ReadOnlySpan<byte> prefix = Glob.PrefixOf(pattern);
+        int end = prefix.IndexOfAnyExceptInRange((byte)0x01, (byte)0x7F);
+        return Encoding.ASCII.GetString(end < 0 ? prefix : prefix[..end]);
     }
 
     private async Task<string?> KeysAsync(byte[] pattern)
     {
-        // Only the ASCII part of the pattern's beginning is certain to be stored as it is.
-        byte[] start = [.. Glob.PrefixOf(pattern).ToArray().TakeWhile(static next => next is > 0 and < 128)];
-        var keys = new List<byte[]>();
-        long bytes = 0;
-        string? error = Glob.Check(pattern);
-        foreach (string prefix in error is null ? PrefixesOf(Encoding.ASCII.GetString(start)) : [])
+        if (Glob.Check(pattern) is { } patternError)
         {
-            error ??= await ReadPagesAsync(prefix, ListFields.Keys, async page =>
-            {
-                bytes += await MatchAsync(page.Keys, pattern, keys);
-                return bytes > Command.MaxBytes ? "ERR the matching keys come to more than 4 MiB; use SCAN" : null;
-            });
+            return patternError;
         }
 
-        return error ?? WriteKeys(keys, cursor: null);
+        var keys = new List<byte[]>();
+        long bytes = 0;
+        foreach (string prefix in PrefixesOf(AsciiPrefixOf(pattern)))
+        {
+            string? error = await ReadPagesAsync(prefix, ListFields.Keys, AddMatchesAsync);
+            if (error is not null)
+            {
+                return error;
+            }
+        }
+
+        return WriteKeys(keys, cursor: null);
+
+        async ValueTask<string?> AddMatchesAsync(ListResult page)
+        {
+            bytes += await MatchAsync(page.Keys, pattern, keys);
+            return bytes > Command.MaxBytes ? "ERR the matching keys come to more than 4 MiB; use SCAN" : null;
+        }
     }
 
     private async Task<string?> CountAsync()
     {
-        // Database 0 has all keys but the reserved ones, and its encoded keys, which are among those.
-        (string? Prefix, int Sign)[] ranges =
-        [
-            (Narrow(Databases.PrefixOf(database)), 1),
-            (database == 0 ? Narrow(Databases.Reserved) : null, -1),
-            (database == 0 ? Narrow(Databases.BinaryPrefixOf(0)) : null, 1),
-        ];
-        long count = 0;
-        string? error = null;
-        foreach ((string? prefix, int sign) in ranges.Where(static range => range.Prefix is not null))
+        List<(string Prefix, int Sign)> ranges = [(Databases.PrefixOf(database), +1)];
+        if (database == 0)
         {
-            error ??= await ReadPagesAsync(prefix!, ListFields.Count, page =>
+            // The prefix of database 0 covers all stored keys, so the reserved keys are subtracted. These include the
+            // encoded keys of database 0, which are added again.
+            ranges.Add((Databases.Reserved, -1));
+            ranges.Add((Databases.BinaryPrefixOf(0), +1));
+        }
+
+        long count = 0;
+        foreach ((string prefix, int sign) in ranges)
+        {
+            if (NarrowToToken(prefix) is not { } allowedPrefix)
+            {
+                continue;
+            }
+
+            string? error = await ReadPagesAsync(allowedPrefix, ListFields.Count, page =>
             {
                 count += sign * page.Count;
-                return default;
+                return ValueTask.FromResult<string?>(null);
             });
+            if (error is not null)
+            {
+                return error;
+            }
         }
 
-        if (error is null)
-        {
-            reply.Integer(Math.Max(0, count));
-        }
-
-        return error;
+        reply.Integer(Math.Max(0, count));
+        return null;
     }
 
+    // Passes each page to a function, until the listing fails or the function returns an error. Returns that error.
     private async Task<string?> ReadPagesAsync(
         string prefix,
         ListFields fields,
-        Func<ListResult, ValueTask<string?>> read
+        Func<ListResult, ValueTask<string?>> onPage
     )
     {
         string? after = null;
         do
         {
-            ListResult page = await backend.ListAsync(
-                new ListQuery(prefix, after, ListQuery.MaxLimit, IsStrong: true, fields),
-                _began
-            );
-            string? error =
-                page.IsAvailable ? await read(page)
-                : after is null || backend.Time.GetElapsedTime(_began) < Backend.MaxWait
-                    ? Errors.NothingDone(page.Detail)
-                : $"ERR there are too many keys to read them within {Backend.MaxWait.TotalSeconds} s; use SCAN";
+            var query = new ListQuery(prefix, after, ListQuery.MaxLimit, IsStrong: true, fields);
+            ListResult page = await backend.ListAsync(query, _began);
+            if (!page.IsAvailable)
+            {
+                bool hasTooManyPages = after is not null && backend.Time.GetElapsedTime(_began) >= Backend.MaxWait;
+                return hasTooManyPages
+                    ? $"ERR there are too many keys to read them within {Backend.MaxWait.TotalSeconds} s; use SCAN"
+                    : Errors.NothingDone(page.Detail);
+            }
+
+            string? error = await onPage(page);
             if (error is not null)
             {
                 return error;
@@ -148,14 +172,14 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return null;
     }
 
-    // Returns the memory of the added keys, in bytes.
+    // Adds the matching keys of a page to the list. Returns their memory, in bytes.
     private async ValueTask<long> MatchAsync(ListedKey[] page, byte[] pattern, List<byte[]> keys)
     {
         long bytes = 0;
-        foreach (ListedKey[] some in page.Chunk(Pipeline.MaxCommandsAtOnce))
+        foreach (ListedKey[] chunk in page.Chunk(Pipeline.MaxCommandsAtOnce))
         {
             await client.YieldAsync();
-            foreach (string stored in some.Select(static key => key.Key))
+            foreach (string stored in chunk.Select(static key => key.Key))
             {
                 if (Databases.FromStored(database, stored) is { } key && Glob.Matches(pattern, key))
                 {
@@ -170,7 +194,8 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
 
     private string? WriteKeys(List<byte[]> keys, string? cursor)
     {
-        if (!client.TryHoldReplies(reply.Length + keys.Sum(static key => key.Length + Command.ArgumentOverheadBytes)))
+        int keyBytes = keys.Sum(static key => key.Length + Command.ArgumentOverheadBytes);
+        if (!client.TryHoldReplies(reply.Length + keyBytes))
         {
             return Errors.NoMemory;
         }
@@ -186,7 +211,8 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return null;
     }
 
-    // The prefixes of the stored keys of this database that may begin with a text. They do not overlap.
+    // Returns the prefixes to list for the keys of this database that begin with a text. A key is stored either plain
+    // or encoded. The prefixes do not overlap, so no key is listed twice.
     private IEnumerable<string> PrefixesOf(string start)
     {
         string plain = Databases.PrefixOf(database) + start;
@@ -201,8 +227,8 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
             prefixes = [plain];
         }
 
-        return prefixes.Select(Narrow).OfType<string>();
+        return prefixes.Select(NarrowToToken).OfType<string>();
     }
 
-    private string? Narrow(string prefix) => Narrow(prefix, _tokenPrefix);
+    private string? NarrowToToken(string prefix) => Narrow(prefix, _tokenPrefix);
 }

@@ -5,13 +5,13 @@ using Diststore.Server.Redis.Protocol;
 
 namespace Diststore.Server.Redis.Sessions;
 
-/// <summary>A command of a client that waits for its turn.</summary>
-/// <param name="Info">Its row in the table; null for an unknown command.</param>
+/// <summary>A command of a client that waits in the <see cref="Pipeline"/>.</summary>
+/// <param name="Info">Its row in the command table; null for an unknown command.</param>
 /// <param name="Command">The command, if it has to be evaluated.</param>
-/// <param name="Reply">Otherwise its reply, which is known already.</param>
+/// <param name="Reply">Its reply, if that is already known.</param>
 /// <param name="SizeBytes">Its approximate memory.</param>
-/// <param name="Kind">Where it runs.</param>
-/// <param name="IsStrong">Whether a read needs the newest values.</param>
+/// <param name="Kind">The kind of the command, which decides where it runs.</param>
+/// <param name="IsStrong">True if a read needs the newest values.</param>
 internal readonly record struct Step(
     CommandInfo? Info,
     Command? Command,
@@ -21,33 +21,36 @@ internal readonly record struct Step(
     bool IsStrong = false
 )
 {
-    /// <summary>Executes a command that runs alone. It writes the reply, or returns the error.</summary>
+    /// <summary>
+    /// Executes a command that is not part of a run, such as SCAN or SUBSCRIBE. It writes the reply, or returns the
+    /// error.
+    /// </summary>
     public Func<Task<string?>>? Work { get; init; }
 
-    /// <summary>The stored keys or prefixes that such a command changes, for the audit log.</summary>
+    /// <summary>The stored keys or prefixes that <see cref="Work"/> changes, for the audit log.</summary>
     public string[] Keys { get; init; } = [];
 
     /// <summary>
-    /// Whether clients send such a command by themselves when they connect, and do not repeat it after an error.
-    /// It runs even behind a failed command, and a temporary error closes the connection instead of being sent.
+    /// True for commands such as SUBSCRIBE, which client libraries send when they connect and never retry. Such a
+    /// command runs even after a failed one. A temporary error closes the connection, so that the client reconnects.
     /// </summary>
     public bool IsSetup { get; init; }
 }
 
 /// <summary>
-/// Executes the commands of one client in their order. Reads use the entries that the port returns. A write goes to the
-/// primary in one run with all commands behind it, up to a script or a message. The next run waits for the answer;
-/// otherwise it could overtake the first. Not thread-safe.
+/// Executes the commands of one client in their order. Reads are evaluated here, on entries from the backend. A write
+/// goes to the primary in one run with all commands behind it, up to a script or a PUBLISH. The next run waits for the
+/// answer; otherwise it could overtake the first. Not thread-safe.
 /// </summary>
 internal sealed class Pipeline(Backend backend, IClient client, RespWriter replies)
 {
-    /// <summary>The bytes of commands in one run, and of replies after which the caller has to send them.</summary>
+    /// <summary>The limit for the commands of one run, and for unsent replies, in bytes.</summary>
     public const int MaxBytes = 1 << 20;
 
-    /// <summary>The number of commands after which a connection gives way to others.</summary>
+    /// <summary>The number of commands after which a connection yields to other connections.</summary>
     public const int MaxCommandsAtOnce = 100;
 
-    // A shorter reply is never replaced by an error, which would be as long. The memory of its command covers it.
+    // A reply up to this size uses the memory of its command. An out-of-memory error in its place would be as long.
     private const int ShortReplyBytes = 128;
 
     // The memory that is reserved for the next reply before a further command begins.
@@ -57,23 +60,19 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     private IdempotencyToken? _unsettled;
 
     /// <summary>
-    /// Whether the cluster has failed a command. All waiting ones then fail at once. Otherwise their waits would add
-    /// up, and a write could take effect long after its client has repeated it.
+    /// True if a call to the cluster has failed. All waiting commands then fail at once. Otherwise their waits would
+    /// add up, and a write could take effect long after its client has repeated it.
     /// </summary>
     public bool HasFailed { get; private set; }
 
     /// <summary>The number of waiting commands.</summary>
     public int Count => _steps.Count;
 
-    /// <summary>Their approximate memory, in bytes.</summary>
+    /// <summary>The approximate memory of the waiting commands, in bytes.</summary>
     public int SizeBytes { get; private set; }
 
-    /// <summary>Whether the reply of the first command is known.</summary>
+    /// <summary>True if the reply of the first command is known.</summary>
     public bool IsFirstReplyKnown => _steps.TryPeek(out Step first) && first.Reply is not null;
-
-    /// <summary>Whether a further command may run before the replies are sent. Their buffer can double.</summary>
-    public bool HasRoomForReplies =>
-        replies.Length < MaxBytes && client.TryHoldReplies(2 * (replies.Length + NextReplyBytes));
 
     /// <summary>Called with the versions of the keys of WATCH; with null if they are unknown.</summary>
     public required Action<IEnumerable<KeyVersion>?> OnWatched { get; init; }
@@ -84,13 +83,20 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     /// <summary>Called with the error of a command that is <see cref="Step.IsSetup"/>.</summary>
     public required Action<string> OnSetupFailed { get; init; }
 
+    /// <summary>
+    /// Returns true if another command may run before the replies are sent. Reserves twice their size, because their
+    /// buffer can double.
+    /// </summary>
+    public bool TryReserveNextReply() =>
+        replies.Length < MaxBytes && client.TryHoldReplies(2 * (replies.Length + NextReplyBytes));
+
     public void Add(in Step step)
     {
         _steps.Enqueue(step);
         SizeBytes += step.SizeBytes;
     }
 
-    /// <summary>Executes a flush, as the work of a step. Like each write, it settles the run before it.</summary>
+    /// <summary>Executes a flush. Like each write, it first settles an earlier run whose outcome is unknown.</summary>
     public async Task<string?> FlushAsync(int database, string name, byte[][] arguments)
     {
         var flush = new Flush(backend, client, database, _unsettled);
@@ -99,7 +105,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         return error;
     }
 
-    /// <summary>Drops the waiting commands. None may be under way.</summary>
+    /// <summary>Drops the waiting commands. No command may be running.</summary>
     public void Clear()
     {
         _steps.Clear();
@@ -107,7 +113,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     }
 
     /// <summary>Prepares for the next commands, after all waiting ones have their replies.</summary>
-    public void Rest()
+    public void OnDrained()
     {
         HasFailed = false;
         if (_steps.Capacity > MaxCommandsAtOnce * 2)
@@ -131,19 +137,43 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             return default;
         }
 
-        return HasFailed || first.Kind != CommandKind.Read || command.Keys.Length > MultiGetRequest.MaxKeys
-                ? new ValueTask(RunAsync(int.MaxValue))
-            : first.Info!.Name == "get" && (!first.IsStrong || _steps.Count == 1)
-                ? GetAsync(command.Keys[0], first.IsStrong)
-            : new ValueTask(ReadAsync(first.IsStrong));
+        bool isPlainRead = first.Kind == CommandKind.Read && command.Keys.Length <= MultiGetRequest.MaxKeys;
+        if (HasFailed || !isPlainRead)
+        {
+            return new ValueTask(RunAsync(maxCommands: int.MaxValue));
+        }
+
+        // A strong read costs a call to the primary, so it is batched with the reads behind it.
+        bool mayBeBatched = first.IsStrong && _steps.Count > 1;
+        if (first.Info!.Name == "get" && !mayBeBatched)
+        {
+            return GetAsync(command.Keys[0], first.IsStrong);
+        }
+
+        return new ValueTask(ReadAsync(first.IsStrong));
     }
 
     private async Task RunAloneAsync(Step step)
     {
-        string? error = HasFailed && !step.IsSetup ? Errors.EarlierFailed : await step.Work!();
+        string? error;
+        if (HasFailed && !step.IsSetup)
+        {
+            error = Errors.EarlierFailed;
+        }
+        else
+        {
+            error = await step.Work!();
+        }
+
+        if (Errors.IsFailure(error))
+        {
+            HasFailed = true;
+        }
+
+        // Without an error, the work has already written its reply.
         byte[] reply = error is null ? [] : RespWriter.ErrorOf(error);
-        HasFailed |= Errors.IsFailure(error);
-        Finish(step.IsSetup && Errors.IsTemporary(error) ? [] : reply);
+        bool closesWithoutReply = step.IsSetup && Errors.IsTemporary(error);
+        Finish(closesWithoutReply ? [] : reply);
         if (step.IsSetup && error is not null)
         {
             OnSetupFailed(error);
@@ -167,22 +197,25 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
     }
 
-    // Strong reads that follow each other come from one state. Separate calls could be answered in another order.
+    // Reads the keys of consecutive read commands in one call, so strong reads see one state. With concurrent calls, a
+    // later command could see an older state than an earlier one.
     private async Task ReadAsync(bool isStrong)
     {
         var keys = new List<string>();
         foreach (Step step in _steps)
         {
-            if (
-                step.Kind != CommandKind.Read
-                || step.IsStrong != isStrong
-                || (keys.Count > 0 && keys.Count + step.Command!.Keys.Length > MaxCommandsAtOnce)
-            )
+            if (step.Kind != CommandKind.Read || step.IsStrong != isStrong)
             {
                 break;
             }
 
-            keys.AddRange(step.Command!.Keys);
+            string[] stepKeys = step.Command!.Keys;
+            if (keys.Count > 0 && keys.Count + stepKeys.Length > MaxCommandsAtOnce)
+            {
+                break;
+            }
+
+            keys.AddRange(stepKeys);
         }
 
         MultiGetResult read = await backend.GetManyAsync([.. keys], isStrong);
@@ -193,7 +226,9 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
         else if (read.Entries.Count < _steps.Peek().Command!.Keys.Length)
         {
-            await RunAsync(1); // the primary loads only the values that are needed
+            // The first command's values do not fit into one result. The primary evaluates it, and loads only what it
+            // needs.
+            await RunAsync(maxCommands: 1);
         }
         else
         {
@@ -201,67 +236,117 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
     }
 
-    // The entries are those of the keys of the first commands, in their order.
+    // Evaluates the first commands. The entries belong to their keys, in the same order. Commands that are left over
+    // read their keys again later.
     private void FinishReads(IReadOnlyList<Entry?> entries, bool isForwarded)
     {
-        (int next, long work) = (0, 0);
-        while (
-            next < entries.Count
-            && _steps.Peek() is { Command: { } command } step
-            && next + command.Keys.Length <= entries.Count
-            && (next == 0 || (replies.Length + work < MaxBytes && HasRoomForReplies))
-        )
+        int nextEntry = 0;
+        long evaluatedBytes = 0;
+        while (nextEntry < entries.Count)
         {
+            Step step = _steps.Peek();
+            if (step.Command is not { } command || nextEntry + command.Keys.Length > entries.Count)
+            {
+                return;
+            }
+
+            // The first command always runs. Each further one must stay within the limits.
+            if (nextEntry > 0 && (replies.Length + evaluatedBytes >= MaxBytes || !TryReserveNextReply()))
+            {
+                return;
+            }
+
             if (step.Info!.Name == "get")
             {
-                FinishGet(entries[next++], isForwarded);
+                FinishGet(entries[nextEntry], isForwarded);
+                nextEntry++;
                 continue;
             }
 
             var states = new Dictionary<string, KeyState>(command.Keys.Length, StringComparer.Ordinal);
             foreach (string key in command.Keys)
             {
-                states[key] = entries[next++] is { } entry ? KeyState.Of(entry) : default;
+                Entry? entry = entries[nextEntry];
+                states[key] = entry is null ? default : KeyState.Of(entry);
+                nextEntry++;
             }
 
             var space = new KeySpace(states, now: default, backend.MaxValueBytes);
             Finish(CommandEvaluator.Instance.Evaluate(command, space), isForwarded);
-            work += space.UsedBytes;
+            evaluatedBytes += space.UsedBytes;
         }
     }
 
-    // Most commands end here. It copies the value once.
+    // GET is the most frequent command. It bypasses the evaluator, so that its value is copied only once.
     private void FinishGet(Entry? entry, bool isForwarded)
     {
-        string? error =
-            CollectionValues.KindOf(entry?.ContentType) != ValueKind.String ? Errors.WrongType
-            : CanHold(entry?.Value?.Length ?? 0) ? null
-            : Errors.NoMemory;
-        if (error is null)
+        if (CollectionValues.KindOf(entry?.ContentType) != ValueKind.String)
         {
-            replies.BulkOrNull(entry?.Value);
+            Finish(RespWriter.ErrorOf(Errors.WrongType), isForwarded);
+            return;
         }
 
-        Finish(error is null ? [] : RespWriter.ErrorOf(error), isForwarded);
+        if (!TryReserveReply(entry?.Value?.Length ?? 0))
+        {
+            Finish(RespWriter.ErrorOf(Errors.NoMemory), isForwarded);
+            return;
+        }
+
+        replies.BulkOrNull(entry?.Value);
+        Finish(reply: [], isForwarded);
     }
 
+    // Sends the first commands as one run, and writes their replies.
     private async Task RunAsync(int maxCommands)
     {
-        var commands = new List<Command>();
-        (int bytes, int keys, bool mayWrite) = (0, 0, false);
-        CommandKind way = WayOf(_steps.Peek());
-        foreach (
-            Step step in _steps
-                .Where(static step => step.Reply is null)
-                .Take(way == CommandKind.Script ? MaxCommandsAtOnce : maxCommands)
-        )
+        CommandKind runKind = RunKindOf(_steps.Peek());
+        Command[] commands = CollectRun(runKind, maxCommands, out bool mayWrite);
+        RunOutcome outcome;
+        if (HasFailed)
         {
-            (bytes, keys) = (bytes + step.SizeBytes, keys + (step.Command?.KeyCount ?? 0));
-            if (
-                step.Command is null
-                || WayOf(step) != way
-                || (commands.Count > 0 && (bytes > MaxBytes || keys > MultiGetRequest.MaxKeys))
-            )
+            outcome = RunOutcome.Failed(Errors.EarlierFailed, _unsettled);
+        }
+        else if (runKind == CommandKind.Script)
+        {
+            outcome = await backend.RunScriptsAsync(commands, _unsettled, client.Gone);
+        }
+        else if (runKind == CommandKind.Publish)
+        {
+            outcome = await backend.PublishAsync(commands, _unsettled);
+        }
+        else
+        {
+            outcome = await backend.RunAsync(commands, mayWrite, _unsettled, clientGone: client.Gone);
+        }
+
+        _unsettled = outcome.Unsettled;
+        HasFailed = outcome.Result is null;
+        FinishRun(outcome, commands.Length);
+    }
+
+    // Scripts and messages have runs of their own. All other commands go to the primary together, like writes.
+    private static CommandKind RunKindOf(Step step) =>
+        step.Kind is CommandKind.Script or CommandKind.Publish ? step.Kind : CommandKind.Write;
+
+    // Returns the first commands that fit into one run. Steps whose reply is known do not end the run.
+    private Command[] CollectRun(CommandKind runKind, int maxCommands, out bool mayWrite)
+    {
+        var commands = new List<Command>();
+        int bytes = 0;
+        int keys = 0;
+        mayWrite = false;
+        int maxCount = runKind == CommandKind.Script ? MaxCommandsAtOnce : maxCommands;
+        foreach (Step step in _steps.Where(static step => step.Reply is null).Take(maxCount))
+        {
+            if (step.Command is null || RunKindOf(step) != runKind)
+            {
+                break;
+            }
+
+            bytes += step.SizeBytes;
+            keys += step.Command.KeyCount;
+            bool isTooLarge = bytes > MaxBytes || keys > MultiGetRequest.MaxKeys;
+            if (isTooLarge && commands.Count > 0)
             {
                 break;
             }
@@ -270,64 +355,73 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             mayWrite |= step.Kind == CommandKind.Write;
         }
 
-        (RunResult? result, string? error, _unsettled) =
-            HasFailed ? new RunOutcome(null, Errors.EarlierFailed, _unsettled)
-            : way == CommandKind.Script ? await backend.RunScriptsAsync([.. commands], _unsettled, client.Gone)
-            : way == CommandKind.Publish ? await backend.PublishAsync([.. commands], _unsettled)
-            : await backend.RunAsync([.. commands], mayWrite, _unsettled, clientGone: client.Gone);
-        HasFailed = result is null;
-        byte[]? failure = error is null ? null : RespWriter.ErrorOf(error);
-        for (int i = 0; i < (result?.Replies.Length ?? commands.Count); )
-        {
-            Step step = _steps.Peek();
-            byte[] reply = step.Reply ?? failure ?? result!.Replies[i] ?? RespWriter.ErrorOf(Errors.ReplyLost);
-            i += step.Command is null ? 0 : 1;
-            if (step is { Info.Name: "watch", Command.Keys: { } watched })
-            {
-                // Its keys come last, because the session adds nothing behind it.
-                OnWatched(reply is [(byte)'+', ..] ? result!.Versions.TakeLast(watched.Length) : null);
-            }
-
-            if (step.Command is not null)
-            {
-                OnRun(step, reply);
-            }
-
-            Finish(reply, isForwarded: true);
-        }
-
-        // Scripts and messages take other ways than the commands that the primary evaluates.
-        static CommandKind WayOf(Step step) =>
-            step.Kind is CommandKind.Script or CommandKind.Publish ? step.Kind : CommandKind.Write;
+        return [.. commands];
     }
 
-    // Writes the reply of the first command, and removes it.
+    // The primary may have evaluated only the first commands of the run. The others stay for the next run.
+    private void FinishRun(RunOutcome outcome, int sentCommands)
+    {
+        RunResult? result = outcome.Result;
+        byte[]? errorReply = outcome.Error is null ? null : RespWriter.ErrorOf(outcome.Error);
+        int answeredCommands = result?.Replies.Length ?? sentCommands;
+        for (int i = 0; i < answeredCommands; i++)
+        {
+            FinishKnownReplies();
+            Step step = _steps.Peek();
+
+            // After a repeat, the primary has no reply for a command if that reply was too long to remember.
+            byte[]? reply = errorReply ?? result!.Replies[i];
+            reply ??= RespWriter.ErrorOf(Errors.ReplyLost);
+            if (step.Info?.Name == "watch")
+            {
+                // The versions of its keys are the last ones, because the session adds no command behind WATCH.
+                bool isOk = reply.AsSpan().StartsWith("+"u8);
+                OnWatched(isOk ? result!.Versions.TakeLast(step.Command!.Keys.Length) : null);
+            }
+
+            OnRun(step, reply);
+            Finish(reply, isForwarded: true);
+        }
+    }
+
+    // Writes the known replies that stand in front of the next command of a run.
+    private void FinishKnownReplies()
+    {
+        while (_steps.Peek().Reply is { } reply)
+        {
+            Finish(reply);
+        }
+    }
+
+    // Writes the reply of the first step, and removes that step.
     private void Finish(ReadOnlySpan<byte> reply, bool isForwarded = false)
     {
         Step step = _steps.Dequeue();
         SizeBytes -= step.SizeBytes;
+        if (step.Command is not { } command)
+        {
+            // This reply needs no reservation. Its step was counted in the memory of the commands, which the connection
+            // keeps until it has reserved memory for the replies.
+            replies.Raw(reply);
+            return;
+        }
 
-        // A known reply has counted as a command. The connection keeps that memory until the reply has other memory.
-        if (step.Command is not null && !CanHold(reply.Length))
+        if (!TryReserveReply(reply.Length))
         {
             bool mayHaveWritten = step.Kind is CommandKind.Write or CommandKind.Script;
             reply = RespWriter.ErrorOf(mayHaveWritten ? Errors.ReplyLost : Errors.NoMemory);
         }
 
         replies.Raw(reply);
-        if (step.Command is { } command)
-        {
-            // A script chooses its own error. Otherwise it could have its writes logged as refused, or log a value.
-            reply = step.Kind == CommandKind.Script && !HasFailed && reply is [(byte)'-', ..] ? "-ERR\r\n"u8 : reply;
-            client.OnCommand(
-                step.Info!,
-                command.Parts is null ? command.Keys : [.. command.Parts.SelectMany(static part => part.Keys)],
-                reply,
-                isForwarded
-            );
-        }
+
+        // A script can return any error, so it is reported as a plain ERR. Otherwise a script could have its writes
+        // audited as refused, or put a value into the log.
+        bool isScriptError = step.Kind == CommandKind.Script && !HasFailed && reply.StartsWith("-"u8);
+        ReadOnlySpan<byte> reportedReply = isScriptError ? "-ERR\r\n"u8 : reply;
+        string[] keys = command.Parts is null ? command.Keys : [.. command.Parts.SelectMany(static part => part.Keys)];
+        client.OnCommand(step.Info!, keys, reportedReply, isForwarded);
     }
 
-    private bool CanHold(int replyBytes) =>
+    private bool TryReserveReply(int replyBytes) =>
         replyBytes <= ShortReplyBytes || client.TryHoldReplies(replies.Length + replyBytes);
 }

@@ -6,14 +6,15 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// The commands that concern the connection or describe the server, with what they set. Not thread-safe.
+/// Executes the commands that concern the connection or describe the server. Keeps the state that they set, such as the
+/// selected database and the client's name. Not thread-safe.
 /// </summary>
 /// <param name="backend">The cluster.</param>
 /// <param name="client">The connection.</param>
 /// <param name="reply">Receives the replies. Its protocol is that of the session.</param>
 internal sealed class ServerCommands(Backend backend, IClient client, RespWriter reply)
 {
-    // Clients choose their commands by it.
+    // Clients decide by this version which commands they can use.
     private const string RedisVersion = "7.4.0";
     private const string DefaultUser = "default";
     private const string WrongToken = "WRONGPASS invalid username-password pair or user is disabled.";
@@ -22,7 +23,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         + "Are you sure your configuration is correct?";
     private const int MaxNameBytes = 256;
 
-    private static readonly (string Name, string Value)[] Settings =
+    private static readonly (string Name, string Value)[] ConfigSettings =
     [
         ("databases", $"{Databases.Count}"),
         ("maxmemory-policy", "noeviction"),
@@ -32,8 +33,8 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     ];
 
     // The reply to COMMAND, which is the same in RESP2 and RESP3.
-    private static readonly byte[] AllDescribed = RespWriter.Encode(static reply =>
-        Describe(reply, [.. CommandTable.All])
+    private static readonly byte[] AllCommandsReply = RespWriter.Encode(static reply =>
+        WriteDescriptions(reply, [.. CommandTable.All])
     );
 
     private byte[] _name = [];
@@ -46,8 +47,8 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     /// <summary>The selected database.</summary>
     public int Database { get; set; }
 
-    // Every process says that it is a master: clients refuse to write to a replica.
-    private (string Name, string Text)[] Sections =>
+    // Every process reports the role master, because clients refuse to write to a replica.
+    private (string Name, string Text)[] InfoSections =>
         [
             (
                 "Server",
@@ -62,68 +63,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     /// <summary>Executes a command whose number of arguments was checked.</summary>
     public void Execute(string name, byte[][] arguments)
     {
-        string? error = null;
-        switch (name, arguments.Length > 1 ? Call.Option(arguments[1]) : "", arguments.Length)
-        {
-            case ("ping", _, 1):
-                reply.Raw("+PONG\r\n"u8);
-                break;
-            case ("ping" or "echo", _, 2):
-                reply.Bulk(arguments[1]);
-                break;
-            case ("ping", _, _):
-                error = Errors.Arity(name);
-                break;
-            case ("hello", _, _):
-                error = Hello(arguments);
-                break;
-            case ("auth", _, 2) when !client.RequiresToken:
-                error = NoTokens;
-                break;
-            case ("auth", _, _):
-                error =
-                    arguments.Length > 3
-                        ? Errors.Syntax
-                        : Authenticate(arguments.Length == 3 ? arguments[1] : null, arguments[^1]) ?? Ok();
-                break;
-            case ("select", _, _):
-                error = Databases.Parse(arguments[1], out int database) ?? Ok();
-                Database = error is null ? database : Database;
-                break;
-            case ("reset", _, _):
-                (Database, reply.Protocol, _name) = (0, 2, []);
-                client.LogOut();
-                reply.Status("RESET");
-                break;
-            case ("time", _, _):
-                WriteTime(reply, backend.Time.GetUtcNow());
-                break;
-            case ("info", _, _):
-                Info([.. arguments.Skip(1).Select(Call.Option)]);
-                break;
-            case ("config", "GET", > 2):
-                Config(arguments[2..]);
-                break;
-            case ("client", _, _):
-                error = Client(arguments);
-                break;
-            case ("command", _, _):
-                error = Describe(arguments);
-                break;
-            case ("function", "FLUSH", _) or ("unwatch", _, _): // there are no functions, and EXEC ends the watch anyway
-                reply.Ok();
-                break;
-            case ("save", _, _):
-                error = "ERR the masters persist each write; for a backup, run 'diststore backup'";
-                break;
-            case ("shutdown", _, _):
-                error = "ERR clients cannot stop this process; send it SIGTERM";
-                break;
-            default:
-                error = Errors.UnknownSubcommand(arguments);
-                break;
-        }
-
+        string? error = Dispatch(name, arguments);
         if (error is not null)
         {
             reply.Error(error);
@@ -139,146 +79,312 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         reply.Bulk((ticks / TimeSpan.TicksPerMicrosecond).ToString(CultureInfo.InvariantCulture));
     }
 
-    private static string? CheckName(byte[] name) =>
-        name.Length > MaxNameBytes || name.AsSpan().ContainsAnyExceptInRange((byte)'!', (byte)'~')
-            ? $"ERR Client names cannot contain spaces, newlines or special characters, or more than {MaxNameBytes} bytes."
-            : null;
-
-    private string? Ok()
+    private static string? CheckName(byte[] name)
     {
-        reply.Ok();
-        return null;
+        bool isPrintable = !name.AsSpan().ContainsAnyExceptInRange((byte)'!', (byte)'~');
+        if (isPrintable && name.Length <= MaxNameBytes)
+        {
+            return null;
+        }
+
+        return "ERR Client names cannot contain spaces, newlines or special characters, "
+            + $"or more than {MaxNameBytes} bytes.";
     }
 
-    private string? Authenticate(byte[]? name, byte[] token) =>
-        client.TryAuthenticate(name is null ? DefaultUser : Errors.Quote(name), Encoding.UTF8.GetString(token))
-            ? null
-            : WrongToken;
+    // Writes the reply and returns null, or returns the error. So do the methods of the single commands below.
+    private string? Dispatch(string name, byte[][] arguments)
+    {
+        string subcommand = arguments.Length > 1 ? Call.Option(arguments[1]) : "";
+        switch (name)
+        {
+            case "ping" when arguments.Length == 1:
+                reply.Raw("+PONG\r\n"u8);
+                return null;
+            case "ping" or "echo" when arguments.Length == 2:
+                reply.Bulk(arguments[1]);
+                return null;
+            case "ping":
+                return Errors.Arity(name);
+            case "hello":
+                return Hello(arguments);
+            case "auth":
+                return Auth(arguments);
+            case "select":
+                return Select(arguments[1]);
+            case "reset":
+                Reset();
+                return null;
+            case "time":
+                WriteTime(reply, backend.Time.GetUtcNow());
+                return null;
+            case "info":
+                Info([.. arguments.Skip(1).Select(Call.Option)]);
+                return null;
+            case "config" when subcommand == "GET" && arguments.Length > 2:
+                ConfigGet(arguments[2..]);
+                return null;
+            case "client":
+                return Client(arguments);
+            case "command":
+                return DescribeCommands(arguments);
+            case "function" when subcommand == "FLUSH": // there are no functions to delete
+            case "unwatch": // arrives here only inside MULTI, and EXEC ends the watch anyway
+                reply.Ok();
+                return null;
+            case "save":
+                return "ERR the masters persist each write; for a backup, run 'diststore backup'";
+            case "shutdown":
+                return "ERR clients cannot stop this process; send it SIGTERM";
+            default:
+                return Errors.UnknownSubcommand(arguments);
+        }
+    }
 
+    // AUTH [user] token
+    private string? Auth(byte[][] arguments)
+    {
+        if (arguments.Length == 2 && !client.RequiresToken)
+        {
+            return NoTokens;
+        }
+
+        if (arguments.Length > 3)
+        {
+            return Errors.Syntax;
+        }
+
+        byte[]? user = arguments.Length == 3 ? arguments[1] : null;
+        string? error = Authenticate(user, token: arguments[^1]);
+        if (error is null)
+        {
+            reply.Ok();
+        }
+
+        return error;
+    }
+
+    private string? Authenticate(byte[]? user, byte[] token)
+    {
+        string userName = user is null ? DefaultUser : Errors.Quote(user);
+        bool isValid = client.TryAuthenticate(userName, Encoding.UTF8.GetString(token));
+        return isValid ? null : WrongToken;
+    }
+
+    private string? Select(byte[] index)
+    {
+        string? error = Databases.Parse(index, out int database);
+        if (error is null)
+        {
+            Database = database;
+            reply.Ok();
+        }
+
+        return error;
+    }
+
+    private void Reset()
+    {
+        Database = 0;
+        reply.Protocol = 2;
+        _name = [];
+        client.LogOut();
+        reply.Status("RESET");
+    }
+
+    // HELLO [protocol [AUTH user token] [SETNAME name]]
     private string? Hello(byte[][] arguments)
     {
         long protocol = reply.Protocol;
+        if (arguments.Length > 1 && !Numbers.TryParse(arguments[1], out protocol))
+        {
+            return "ERR Protocol version is not an integer or out of range";
+        }
+
+        if (protocol is not (2 or 3))
+        {
+            return "NOPROTO unsupported protocol version";
+        }
+
         byte[] name = _name;
-        string? error =
-            arguments.Length > 1 && !Numbers.TryParse(arguments[1], out protocol)
-                ? "ERR Protocol version is not an integer or out of range"
-            : protocol is not (2 or 3) ? "NOPROTO unsupported protocol version"
-            : null;
-        for (int i = 2; i < arguments.Length && error is null; i++)
+        int position = 2;
+        while (position < arguments.Length)
         {
-            error = (Call.Option(arguments[i]), arguments.Length - 1 - i) switch
+            string option = Call.Option(arguments[position]);
+            int valuesLeft = arguments.Length - position - 1;
+            string? error;
+            if (option == "AUTH" && valuesLeft >= 2)
             {
-                ("AUTH", >= 2) => Authenticate(arguments[++i], arguments[++i]),
-                ("SETNAME", >= 1) => CheckName(name = arguments[++i]),
-                _ => $"ERR Syntax error in HELLO option '{Errors.Quote(arguments[i])}'",
-            };
+                error = Authenticate(user: arguments[position + 1], token: arguments[position + 2]);
+                position += 3;
+            }
+            else if (option == "SETNAME" && valuesLeft >= 1)
+            {
+                name = arguments[position + 1];
+                error = CheckName(name);
+                position += 2;
+            }
+            else
+            {
+                error = $"ERR Syntax error in HELLO option '{Errors.Quote(arguments[position])}'";
+            }
+
+            if (error is not null)
+            {
+                return error;
+            }
         }
 
-        if (error is not null || client.Rights == Rights.None)
+        if (client.Rights == Rights.None)
         {
-            return error
-                ?? "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option "
-                    + "can be used to authenticate the client and select the RESP protocol version at the same time";
+            return "NOAUTH HELLO must be called with the client already authenticated, "
+                + "otherwise the HELLO <proto> AUTH <user> <pass> option "
+                + "can be used to authenticate the client and select the RESP protocol version at the same time";
         }
 
-        (reply.Protocol, _name) = ((int)protocol, name);
-        reply.Map(7);
-        Array.ForEach(["server", "redis", "version", RedisVersion, "proto"], reply.Bulk);
-        reply.Integer(protocol);
-        reply.Bulk("id");
-        reply.Integer(Id);
-        Array.ForEach(["mode", "standalone", "role", "master", "modules"], reply.Bulk);
-        reply.Array(0);
+        reply.Protocol = (int)protocol;
+        _name = name;
+        WriteHelloReply();
         return null;
     }
 
-    private void Info(string[] asked)
+    private void WriteHelloReply()
     {
-        bool isAll = asked.Length == 0 || asked.Any(static section => section is "ALL" or "DEFAULT" or "EVERYTHING");
-        reply.Verbatim(
-            string.Join(
-                "\r\n",
-                Sections
-                    .Where(section => isAll || asked.Contains(section.Name, StringComparer.OrdinalIgnoreCase))
-                    .Select(static section => $"# {section.Name}\r\n{section.Text}\r\n")
-            )
-        );
+        reply.Map(pairs: 7);
+        WritePair("server", "redis");
+        WritePair("version", RedisVersion);
+        WritePair("proto", reply.Protocol);
+        WritePair("id", Id);
+        WritePair("mode", "standalone");
+        WritePair("role", "master");
+        reply.Bulk("modules");
+        reply.Array(0);
     }
 
-    private void Config(byte[][] patterns)
+    private void WritePair(string name, string value)
     {
-        (string Name, string Value)[] found = Array.FindAll(Settings, setting =>
-            patterns.Any(pattern =>
-                Glob.Matches(
-                    Encoding.UTF8.GetBytes(Errors.Quote(pattern).ToLowerInvariant()),
-                    Encoding.ASCII.GetBytes(setting.Name)
-                )
-            )
+        reply.Bulk(name);
+        reply.Bulk(value);
+    }
+
+    private void WritePair(string name, long value)
+    {
+        reply.Bulk(name);
+        reply.Integer(value);
+    }
+
+    private void Info(string[] requested)
+    {
+        bool wantsAll =
+            requested.Length == 0 || requested.Any(static name => name is "ALL" or "DEFAULT" or "EVERYTHING");
+        IEnumerable<string> sections = InfoSections
+            .Where(section => wantsAll || requested.Contains(section.Name, StringComparer.OrdinalIgnoreCase))
+            .Select(static section => $"# {section.Name}\r\n{section.Text}\r\n");
+        reply.Verbatim(string.Join("\r\n", sections));
+    }
+
+    private void ConfigGet(byte[][] patterns)
+    {
+        (string Name, string Value)[] found = Array.FindAll(ConfigSettings, setting =>
+            patterns.Any(pattern => MatchesIgnoringCase(pattern, setting.Name))
         );
         reply.Map(found.Length);
-        Array.ForEach([.. found.SelectMany(static setting => new[] { setting.Name, setting.Value })], reply.Bulk);
+        foreach ((string name, string value) in found)
+        {
+            WritePair(name, value);
+        }
+    }
+
+    private static bool MatchesIgnoringCase(byte[] pattern, string settingName)
+    {
+        string lowerCasePattern = Errors.Quote(pattern).ToLowerInvariant();
+        return Glob.Matches(Encoding.UTF8.GetBytes(lowerCasePattern), Encoding.ASCII.GetBytes(settingName));
     }
 
     private string? Client(byte[][] arguments)
     {
-        switch (Call.Option(arguments[1]), arguments.Length)
+        switch (Call.Option(arguments[1]))
         {
-            case ("ID", 2):
+            case "ID" when arguments.Length == 2:
                 reply.Integer(Id);
                 return null;
-            case ("GETNAME", 2):
+            case "GETNAME" when arguments.Length == 2:
                 reply.BulkOrNull(_name.Length == 0 ? null : _name);
                 return null;
-            case ("SETNAME", 3):
-                return Set(ref _name, arguments[2]);
-            case ("SETINFO", 4) when Call.Option(arguments[2]) is ("LIB-NAME" or "LIB-VER") and var attribute:
-                return Set(ref attribute == "LIB-NAME" ? ref _library : ref _libraryVersion, arguments[3]);
-            case ("INFO", 2):
-                reply.Verbatim(
-                    $"id={Id} addr={client.Address} name={Encoding.ASCII.GetString(_name)} db={Database} resp={reply.Protocol} "
-                        + $"lib-name={Encoding.ASCII.GetString(_library)} lib-ver={Encoding.ASCII.GetString(_libraryVersion)}\n"
-                );
+            case "SETNAME" when arguments.Length == 3:
+                return SetName(ref _name, arguments[2]);
+            case "SETINFO" when arguments.Length == 4 && Call.Option(arguments[2]) == "LIB-NAME":
+                return SetName(ref _library, arguments[3]);
+            case "SETINFO" when arguments.Length == 4 && Call.Option(arguments[2]) == "LIB-VER":
+                return SetName(ref _libraryVersion, arguments[3]);
+            case "INFO" when arguments.Length == 2:
+                WriteClientInfo();
                 return null;
             default:
                 return Errors.UnknownSubcommand(arguments);
         }
-
-        string? Set(ref byte[] field, byte[] value)
-        {
-            field = CheckName(value) is null ? value : field;
-            return CheckName(value) ?? Ok();
-        }
     }
 
-    private string? Describe(byte[][] arguments)
+    private string? SetName(ref byte[] target, byte[] name)
     {
-        switch (arguments.Length > 1 ? Call.Option(arguments[1]) : "INFO")
+        string? error = CheckName(name);
+        if (error is null)
+        {
+            target = name;
+            reply.Ok();
+        }
+
+        return error;
+    }
+
+    private void WriteClientInfo()
+    {
+        string name = Encoding.ASCII.GetString(_name);
+        string library = Encoding.ASCII.GetString(_library);
+        string libraryVersion = Encoding.ASCII.GetString(_libraryVersion);
+        reply.Verbatim(
+            $"id={Id} addr={client.Address} name={name} db={Database} resp={reply.Protocol} "
+                + $"lib-name={library} lib-ver={libraryVersion}\n"
+        );
+    }
+
+    private string? DescribeCommands(byte[][] arguments)
+    {
+        string subcommand = arguments.Length > 1 ? Call.Option(arguments[1]) : "INFO";
+        switch (subcommand)
         {
             case "COUNT":
                 reply.Integer(CommandTable.All.Count);
                 return null;
             case "LIST" when arguments.Length == 2:
                 reply.Array(CommandTable.All.Count);
-                Array.ForEach([.. CommandTable.All.Select(static command => command.Name)], reply.Bulk);
+                foreach (CommandInfo command in CommandTable.All)
+                {
+                    reply.Bulk(command.Name);
+                }
+
                 return null;
             case "INFO" when arguments.Length <= 2:
-                reply.Raw(AllDescribed);
+                reply.Raw(AllCommandsReply);
                 return null;
             case "INFO" when arguments.Length <= 2 + CommandTable.All.Count:
-                Describe(reply, [.. arguments.Skip(2).Select(static name => CommandTable.Find(name))]);
+                WriteDescriptions(reply, [.. arguments.Skip(2).Select(static name => CommandTable.Find(name))]);
                 return null;
             default:
                 return Errors.UnknownSubcommand(arguments);
         }
     }
 
-    private static void Describe(RespWriter reply, CommandInfo?[] commands)
+    private static void WriteDescriptions(RespWriter reply, CommandInfo?[] commands)
     {
         reply.Array(commands.Length);
-        Array.ForEach(commands, command => Describe(reply, command));
+        foreach (CommandInfo? command in commands)
+        {
+            WriteDescription(reply, command);
+        }
     }
 
-    private static void Describe(RespWriter reply, CommandInfo? command)
+    // A description has the name, the arity, the flags, the first key, the last key, and the step between keys.
+    private static void WriteDescription(RespWriter reply, CommandInfo? command)
     {
         if (command is null)
         {
@@ -290,13 +396,20 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         reply.Bulk(command.Name);
         reply.Integer(command.Arity);
         reply.Array(1);
-        reply.Status(
-            command.Kind == CommandKind.Session ? "fast"
-            : command.Writes ? "write"
-            : "readonly"
-        );
-        reply.Integer(command.LastKey != 0);
+        reply.Status(FlagOf(command));
+        bool hasKeys = command.LastKey != 0;
+        reply.Integer(hasKeys ? 1 : 0);
         reply.Integer(command.LastKey);
-        reply.Integer(command.LastKey == 0 ? 0 : command.KeyStep);
+        reply.Integer(hasKeys ? command.KeyStep : 0);
+    }
+
+    private static string FlagOf(CommandInfo command)
+    {
+        if (command.Kind == CommandKind.Session)
+        {
+            return "fast";
+        }
+
+        return command.Writes ? "write" : "readonly";
     }
 }

@@ -12,7 +12,7 @@ namespace Diststore.Server.Redis.Sessions;
 /// </summary>
 internal sealed class Session
 {
-    // The array of a request's arguments, and its place in a queue that grows by doubling.
+    // The memory for the array of a request's arguments, and for its slot in a queue that grows by doubling.
     private const int RequestOverheadBytes = 96;
 
     private static readonly byte[] Queued = "+QUEUED\r\n"u8.ToArray();
@@ -21,63 +21,70 @@ internal sealed class Session
     private readonly IClient _client;
     private readonly bool _readsCopies;
     private readonly Pipeline _pipeline;
-    private readonly ServerCommands _server;
-    private readonly RespWriter _known = new(); // a reply that is known before those of earlier commands
+    private readonly ServerCommands _serverCommands;
+    private readonly RespWriter _knownReply = new(); // builds a reply that then waits in the pipeline
     private readonly Queue<RespRequest> _requests = new();
     private readonly Dictionary<string, LogPosition> _watched = new(StringComparer.Ordinal);
     private int _requestBytes;
     private int _watchedBytes;
 
-    // Its last command, such as WATCH or SUBSCRIBE, changes the meaning of the next ones.
+    // True if the pipeline's last command, such as WATCH or SUBSCRIBE, changes the meaning of the next ones.
     private bool _waitsForPipeline;
     private PushCommands? _pushes;
     private bool _hasWatchFailed;
-    private int? _selectedByExec; // the database after the pipeline's last command, if that transaction runs
+    private int? _selectedByExec; // the database that a SELECT inside the waiting EXEC chooses
     private Multi? _multi;
 
     /// <param name="backend">The cluster.</param>
     /// <param name="client">The connection.</param>
-    /// <param name="readsCopies">Whether reads return what this machine has, and not the newest value.</param>
+    /// <param name="readsCopies">If true, reads may return copies. Otherwise they return the newest value.</param>
     public Session(Backend backend, IClient client, bool readsCopies)
     {
-        (_backend, _client, _readsCopies) = (backend, client, readsCopies);
+        _backend = backend;
+        _client = client;
+        _readsCopies = readsCopies;
         _pipeline = new Pipeline(backend, client, Replies)
         {
             OnWatched = OnWatched,
             OnRun = OnRun,
             OnSetupFailed = OnSetupFailed,
         };
-        _server = new ServerCommands(backend, client, _known);
+        _serverCommands = new ServerCommands(backend, client, _knownReply);
     }
 
     /// <summary>The replies that are not sent yet. The connection sends and clears them.</summary>
     public RespWriter Replies { get; } = new();
 
-    /// <summary>Whether a command waits for <see cref="ExecuteAsync"/>.</summary>
+    /// <summary>True if a command waits for <see cref="ExecuteAsync"/>.</summary>
     public bool HasCommands => _requests.Count + _pipeline.Count > 0;
 
-    /// <summary>Whether the connection ends after the waiting commands.</summary>
+    /// <summary>True if the connection ends after the waiting commands.</summary>
     public bool IsClosing { get; private set; }
 
     /// <summary>The approximate memory of the waiting commands, in bytes.</summary>
     public int WaitingBytes => _requestBytes + _pipeline.SizeBytes;
 
-    /// <summary>The same with the open transaction and the watched keys.</summary>
+    /// <summary>The memory of the waiting commands, the open transaction and the watched keys, in bytes.</summary>
     public int HeldBytes => WaitingBytes + _watchedBytes + (_multi?.SizeBytes ?? 0);
 
     /// <summary>The client's mailbox while it has subscriptions or tracks keys, or has pushes left.</summary>
-    public Mailbox? Mailbox =>
-        _pushes is { } pushes && (IsListening || !pushes.Mailbox.IsEmpty) ? pushes.Mailbox : null;
+    public Mailbox? Mailbox => IsListening || HasWaitingPushes ? _pushes!.Mailbox : null;
 
-    /// <summary>Whether the client has subscriptions or tracks keys.</summary>
-    public bool IsListening => _pushes is { IsSubscribed: true } or { Tracking: not null };
+    /// <summary>True if the client has subscriptions or tracks keys.</summary>
+    public bool IsListening => IsSubscribed || IsTracking;
 
-    // In RESP2, a subscriber could not tell most replies from messages.
-    private bool IsOnlySubscriber => _pushes is { IsSubscribed: true } && _known.Protocol == 2;
+    private bool IsSubscribed => _pushes is { IsSubscribed: true };
+
+    private bool IsTracking => _pushes?.Tracking is not null;
+
+    private bool HasWaitingPushes => _pushes is not null && !_pushes.Mailbox.IsEmpty;
+
+    // In RESP2, a subscriber may send only a few commands, because it could not tell other replies from messages.
+    private bool IsResp2Subscriber => IsSubscribed && _knownReply.Protocol == 2;
 
     /// <summary>
-    /// Moves about so many bytes of pushes to the replies, unless a command is under way. Otherwise the invalidation of
-    /// a key could overtake the reply with its former value.
+    /// Moves about <paramref name="bytes"/> of pushes to the replies, unless the pipeline has a command. Otherwise the
+    /// invalidation of a key could overtake the reply with its former value.
     /// </summary>
     public void TakePushes(int bytes)
     {
@@ -114,18 +121,24 @@ internal sealed class Session
     }
 
     /// <summary>
-    /// Executes at least one waiting command. Returns after a hundred, or when there are many replies.
+    /// Executes at least one waiting command. Returns after <see cref="Pipeline.MaxCommandsAtOnce"/> steps, or when the
+    /// replies must be sent.
     /// </summary>
     public async ValueTask ExecuteAsync()
     {
-        for (int i = 0; i < Pipeline.MaxCommandsAtOnce && HasCommands && (i == 0 || _pipeline.HasRoomForReplies); i++)
+        for (int i = 0; i < Pipeline.MaxCommandsAtOnce && HasCommands; i++)
         {
+            if (i > 0 && !_pipeline.TryReserveNextReply())
+            {
+                break;
+            }
+
             bool hadFailed = _pipeline.HasFailed;
 
-            // While pushes wait, the pipeline has to become empty.
-            if (_pipeline.Count == 0 || _pushes?.Mailbox.IsEmpty != false)
+            // Pushes are sent only while the pipeline is empty. So it gets no further commands while pushes wait.
+            if (_pipeline.Count == 0 || !HasWaitingPushes)
             {
-                Translate();
+                FillPipeline();
             }
 
             if (_pipeline.Count > 0)
@@ -136,7 +149,8 @@ internal sealed class Session
             TakePushes(Pipeline.MaxBytes);
             if (_pipeline.HasFailed && !hadFailed)
             {
-                _client.TakeArrivedCommands(); // they have waited too
+                // The commands in the socket have waited as long as the failed one, so they fail with it.
+                _client.TakeArrivedCommands();
             }
 
             if (_client.Gone.IsCancellationRequested)
@@ -147,7 +161,7 @@ internal sealed class Session
 
         if (!HasCommands)
         {
-            _pipeline.Rest();
+            _pipeline.OnDrained();
             if (_requests.Capacity > Pipeline.MaxCommandsAtOnce * 2)
             {
                 _requests.TrimExcess();
@@ -156,119 +170,221 @@ internal sealed class Session
     }
 
     // Moves requests to the pipeline, up to one that depends on the results of earlier ones.
-    private void Translate()
+    private void FillPipeline()
     {
-        _waitsForPipeline &= _pipeline.Count > 0;
-        while (
-            !_waitsForPipeline && _pipeline.SizeBytes < Pipeline.MaxBytes && _requests.TryPeek(out RespRequest request)
-        )
+        if (_pipeline.Count == 0)
         {
+            _waitsForPipeline = false;
+        }
+
+        while (!_waitsForPipeline && _pipeline.SizeBytes < Pipeline.MaxBytes && _requests.Count > 0)
+        {
+            RespRequest request = _requests.Peek();
             CommandInfo? info = request.Error is null ? CommandTable.Find(request.Arguments[0]) : null;
-            if (_pipeline.Count > 0 && info is { Name: "auth" or "hello" or "reset" })
+
+            // These commands change the token or the protocol, which earlier commands still need.
+            if (_pipeline.Count > 0 && info?.Name is "auth" or "hello" or "reset")
             {
                 break;
             }
 
-            // A reply can be hundreds of times as long as its command, as that of COMMAND is. So replies are built
-            // ahead only behind a command for the cluster, whose run they must not end, and only within the limit.
-            if (_pipeline.IsFirstReplyKnown || (_pipeline.Count > 0 && !_client.TryHoldCommands(HeldBytes)))
+            // The next request may have a known reply, which can be hundreds of times as long as the request. So such
+            // replies are built ahead only behind a command for the cluster, to keep its run together.
+            if (_pipeline.IsFirstReplyKnown)
+            {
+                break;
+            }
+
+            if (_pipeline.Count > 0 && !_client.TryHoldCommands(HeldBytes))
             {
                 break;
             }
 
             _requests.Dequeue();
             _requestBytes -= request.SizeBytes + RequestOverheadBytes;
-            string[] keys = [];
-            string? error = FindError(request, info)
-                ?? HoldTransaction(info!, request)
-                ?? ReadKeys(info!, request.Arguments, out keys);
-            if (error is not null)
-            {
-                Refuse(request, info, keys, error);
-            }
-            else if (PushCommands.Has(info!, request.Arguments) && _multi is null)
-            {
-                AddListening(info!, request);
-            }
-            else if (info!.Name == "script" && Call.Option(request.Arguments[1]) == "LOAD")
-            {
-                AddScriptLoad(info, request);
-            }
-            else if (info.Kind == CommandKind.Alone)
-            {
-                AddAlone(info, request);
-            }
-            else if (info.Kind == CommandKind.Session)
-            {
-                ExecuteHere(info, request.Arguments);
-            }
-            else
-            {
-                AddCommand(info, request, keys);
-            }
+            AddToPipeline(request, info);
         }
     }
 
-    private string? FindError(in RespRequest request, CommandInfo? info) =>
-        info is null ? request.Error ?? Errors.UnknownCommand(request.Arguments)
-        : !info.Takes(request.Arguments.Length) ? Errors.Arity(info.Name)
-        : _client.Rights == Rights.None && info.Name is not ("auth" or "hello" or "quit" or "reset")
-            ? "NOAUTH Authentication required."
-        : _client.Rights < Rights.Write && info.Writes
-            ? $"NOPERM this token has no permissions to run the '{info.Name}' command"
-        : IsOnlySubscriber
-        && info.Name
-            is not ("subscribe" or "psubscribe" or "unsubscribe" or "punsubscribe" or "ping" or "quit" or "reset")
-            ? $"ERR Can't execute '{info.Name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
-        : info.Kind == CommandKind.Publish
-        && (
-            PushCommands.Check(_client, request.Arguments[1], isPattern: false)
-            ?? (request.Arguments[2].Length > Command.MaxBytes ? "ERR a message may have at most 4 MiB" : null)
-        )
-            is { } error
-            ? error
-        : _multi is not null
-        && info
-            is (
-                { Kind: CommandKind.Alone or CommandKind.Publish or CommandKind.Listen }
-                or { Name: "auth" or "hello" or "save" or "shutdown" }
-            )
-            ? "ERR Command not allowed inside a transaction"
-        : info.CountKeys(request.Arguments)
-            + (info.Name == "watch" || _multi is not null ? _watched.Count + (_multi?.KeyCount ?? 0) : 0)
-        > Command.MaxKeys
-            ? $"ERR a command or a transaction may have at most {Command.MaxKeys} keys"
-        : _multi?.SizeBytes + request.SizeBytes > Command.MaxBytes
-        && info.Name is not ("exec" or "discard" or "reset" or "quit")
-            ? "ERR a transaction may have at most 4 MiB"
-        : null;
-
-    // Returns the error if there is no memory for a further part of the open transaction.
-    private string? HoldTransaction(CommandInfo info, in RespRequest request)
+    private void AddToPipeline(in RespRequest request, CommandInfo? info)
     {
-        bool isPart = _multi is { IsAborted: false } && info.Name is not ("exec" or "discard" or "reset" or "quit");
-        return isPart && !_client.TryHoldCommands(HeldBytes + request.SizeBytes) ? Errors.NoMemory : null;
+        if (info is null)
+        {
+            string unreadable = request.Error ?? Errors.UnknownCommand(request.Arguments);
+            Refuse(request, info, keys: [], unreadable);
+            return;
+        }
+
+        string? error = CheckRequest(request, info);
+        if (error is not null)
+        {
+            Refuse(request, info, keys: [], error);
+            return;
+        }
+
+        if (!TryReserveForTransaction(info, request))
+        {
+            Refuse(request, info, keys: [], Errors.NoMemory);
+            return;
+        }
+
+        error = ReadKeys(info, request.Arguments, out string[] keys);
+        if (error is not null)
+        {
+            Refuse(request, info, keys, error);
+            return;
+        }
+
+        if (PushCommands.Handles(info, request.Arguments) && _multi is null)
+        {
+            AddPushCommand(info, request);
+        }
+        else if (info.Name == "script" && Call.Option(request.Arguments[1]) == "LOAD")
+        {
+            AddScriptLoad(info, request);
+        }
+        else if (info.Kind == CommandKind.Alone)
+        {
+            AddAlone(info, request);
+        }
+        else if (info.Kind == CommandKind.Session)
+        {
+            ExecuteHere(info, request.Arguments);
+        }
+        else
+        {
+            AddCommand(info, request, keys);
+        }
     }
 
+    // Returns the error if the client may not send this command now, or null.
+    private string? CheckRequest(in RespRequest request, CommandInfo info)
+    {
+        if (!info.Takes(request.Arguments.Length))
+        {
+            return Errors.Arity(info.Name);
+        }
+
+        if (_client.Rights == Rights.None && !IsAllowedWithoutToken(info))
+        {
+            return "NOAUTH Authentication required.";
+        }
+
+        if (_client.Rights < Rights.Write && info.Writes)
+        {
+            return $"NOPERM this token has no permissions to run the '{info.Name}' command";
+        }
+
+        if (IsResp2Subscriber && !IsAllowedWhileSubscribed(info))
+        {
+            return $"ERR Can't execute '{info.Name}': "
+                + "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
+        }
+
+        if (info.Kind == CommandKind.Publish && CheckPublish(request.Arguments) is { } error)
+        {
+            return error;
+        }
+
+        if (_multi is not null && !IsAllowedInTransaction(info))
+        {
+            return "ERR Command not allowed inside a transaction";
+        }
+
+        return CheckSize(request, info);
+    }
+
+    private string? CheckPublish(byte[][] arguments)
+    {
+        byte[] channel = arguments[1];
+        byte[] message = arguments[2];
+        if (PushCommands.CheckChannel(_client, channel, isPattern: false) is { } error)
+        {
+            return error;
+        }
+
+        return message.Length > Command.MaxBytes ? "ERR a message may have at most 4 MiB" : null;
+    }
+
+    private string? CheckSize(in RespRequest request, CommandInfo info)
+    {
+        // A transaction counts the keys of all its commands, and the watched keys.
+        int keys = info.CountKeys(request.Arguments);
+        if (_multi is not null)
+        {
+            keys += _watched.Count + _multi.KeyCount;
+        }
+        else if (info.Name == "watch")
+        {
+            keys += _watched.Count;
+        }
+
+        if (keys > Command.MaxKeys)
+        {
+            return $"ERR a command or a transaction may have at most {Command.MaxKeys} keys";
+        }
+
+        if (_multi is not null && !EndsTransaction(info) && _multi.SizeBytes + request.SizeBytes > Command.MaxBytes)
+        {
+            return "ERR a transaction may have at most 4 MiB";
+        }
+
+        return null;
+    }
+
+    private static bool IsAllowedWithoutToken(CommandInfo info) => info.Name is "auth" or "hello" or "quit" or "reset";
+
+    private static bool IsAllowedWhileSubscribed(CommandInfo info) =>
+        info.Name is "subscribe" or "psubscribe" or "unsubscribe" or "punsubscribe" or "ping" or "quit" or "reset";
+
+    private static bool IsAllowedInTransaction(CommandInfo info) =>
+        info.Kind is not (CommandKind.Alone or CommandKind.Publish or CommandKind.Listen)
+        && info.Name is not ("auth" or "hello" or "save" or "shutdown");
+
+    private static bool EndsTransaction(CommandInfo info) => info.Name is "exec" or "discard" or "reset" or "quit";
+
+    // The approximate memory of a key. A character of a string takes two bytes.
+    private static int SizeOfKey(string key) => Entry.OverheadBytes + (2 * key.Length);
+
+    // Returns false if the request would join the open transaction, and there is no memory for it.
+    private bool TryReserveForTransaction(CommandInfo info, in RespRequest request)
+    {
+        bool joinsTransaction = _multi is { IsAborted: false } && !EndsTransaction(info);
+        return !joinsTransaction || _client.TryHoldCommands(HeldBytes + request.SizeBytes);
+    }
+
+    // Converts the keys of a command to their stored form. Returns the error, or null. If the token does not allow a
+    // key, the array has only that key, for the audit log.
     private string? ReadKeys(CommandInfo info, byte[][] arguments, out string[] keys)
     {
-        keys = info.CountKeys(arguments) is > 0 and int count ? new string[count] : [];
-        int database = _multi?.Database ?? _server.Database;
-        int? other = null;
+        int count = info.CountKeys(arguments);
+        keys = count > 0 ? new string[count] : [];
+        int database = _multi?.Database ?? _serverCommands.Database;
+
+        // COPY can name another database for its second key.
+        int? destinationDatabase = null;
         if (info.Name == "copy")
         {
-            _ = KeyCommands.ReadCopyOptions(arguments, out other, out _); // the primary reports an error
+            _ = KeyCommands.ReadCopyOptions(arguments, out destinationDatabase, out _); // the primary reports errors
         }
 
+        int secondKeyDatabase = destinationDatabase ?? database;
         for (int i = 0; i < keys.Length; i++)
         {
-            string? key = Databases.ToStored(i == 1 ? other ?? database : database, arguments[info.PositionOfKey(i)]);
-            if (key is null || !key.StartsWith(_client.Prefix, StringComparison.Ordinal))
+            int keyDatabase = i == 1 ? secondKeyDatabase : database;
+            string? key = Databases.ToStored(keyDatabase, arguments[info.PositionOfKey(i)]);
+            if (key is null)
             {
-                keys = key is null ? [] : [key];
-                return key is null
-                    ? $"ERR the key is longer than {KeyRules.MaxBytes} bytes as it is stored, with the prefix of its database and with escaped bytes"
-                    : $"NOPERM this token is only for keys that begin with '{_client.Prefix}', and this key is stored as '{key}'";
+                keys = [];
+                return $"ERR the key is longer than {KeyRules.MaxBytes} bytes as it is stored, "
+                    + "with the prefix of its database and with escaped bytes";
+            }
+
+            if (!key.StartsWith(_client.Prefix, StringComparison.Ordinal))
+            {
+                keys = [key];
+                return $"NOPERM this token is only for keys that begin with '{_client.Prefix}', "
+                    + $"and this key is stored as '{key}'";
             }
 
             keys[i] = key;
@@ -279,8 +395,10 @@ internal sealed class Session
 
     private void Refuse(in RespRequest request, CommandInfo? info, string[] keys, string error)
     {
-        // Only these setup commands can be so long that they need memory.
-        if (request.SkippedName is "SUBSCRIBE" or "PSUBSCRIBE" or "CLIENT" or "SCRIPT" && Errors.IsTemporary(error))
+        // The reader skips a command if there is no memory for it. Only these setup commands can be long enough for
+        // that.
+        bool isSkippedSetup = request.SkippedName is "SUBSCRIBE" or "PSUBSCRIBE" or "CLIENT" or "SCRIPT";
+        if (isSkippedSetup && Errors.IsTemporary(error))
         {
             OnSetupFailed(error);
             return;
@@ -300,46 +418,47 @@ internal sealed class Session
             _client.OnCommand(info, keys, reply);
         }
 
-        // A web page can make a browser send a request whose body has commands.
-        if (request.ErrorCloses || (request.Arguments is [byte[] name, ..] && Call.Option(name) is "POST" or "HOST:"))
+        if (request.ErrorCloses || LooksLikeHttp(request))
         {
             Close();
         }
     }
 
-    private void AddListening(CommandInfo info, RespRequest request)
+    // A web page can make a browser send an HTTP request whose body has commands. They must not run.
+    private static bool LooksLikeHttp(in RespRequest request) =>
+        request.Arguments.Length > 0 && Call.Option(request.Arguments[0]) is "POST" or "HOST:";
+
+    private void AddPushCommand(CommandInfo info, RespRequest request)
     {
         if (_pushes is null)
         {
-            _pushes = new PushCommands(_backend, new Mailbox(_server.Id, _client), Replies);
+            _pushes = new PushCommands(_backend, new Mailbox(_serverCommands.Id, _client), Replies);
             _backend.Pushes.Add(_pushes.Mailbox);
         }
 
         PushCommands pushes = _pushes;
-        _pipeline.Add(
-            new Step(info, null, null, request.SizeBytes, info.Kind)
-            {
-                Work = () => pushes.ExecuteAsync(info.Name, request.Arguments),
-                IsSetup = info.Name != "pubsub",
-            }
-        );
+        var step = new Step(info, Command: null, Reply: null, request.SizeBytes, info.Kind)
+        {
+            Work = () => pushes.ExecuteAsync(info.Name, request.Arguments),
+            IsSetup = info.Name != "pubsub",
+        };
+        _pipeline.Add(step);
         _waitsForPipeline = true;
     }
 
     private void AddScriptLoad(CommandInfo info, RespRequest request)
     {
-        _pipeline.Add(
-            new Step(info, null, null, request.SizeBytes, info.Kind)
-            {
-                Work = () => _backend.Scripts.ExecuteAsync(request.Arguments, Replies),
-                IsSetup = true,
-            }
-        );
+        var step = new Step(info, Command: null, Reply: null, request.SizeBytes, info.Kind)
+        {
+            Work = () => _backend.Scripts.ExecuteAsync(request.Arguments, Replies),
+            IsSetup = true,
+        };
+        _pipeline.Add(step);
         _waitsForPipeline = true;
     }
 
-    // After an error, the client would stay without its subscriptions. After a new connection, it sends them again.
-    // The pipeline has no later command, because the session has waited for this one.
+    // Closes the connection, because a client library sends its setup commands again only when it reconnects. The
+    // pipeline has no later command, because the session has waited for this one.
     private void OnSetupFailed(string error)
     {
         if (Errors.IsTemporary(error))
@@ -353,26 +472,35 @@ internal sealed class Session
         }
     }
 
+    // With CLIENT TRACKING, registers the keys that a command or a transaction reads.
     private void Track(Command command)
     {
-        if (_pushes?.Tracking is { } tracking)
+        if (_pushes?.Tracking is not { } tracking)
         {
-            _backend.Tracker.Track(
-                tracking,
-                (command.Parts ?? [command])
-                    .Where(static part => CommandTable.Find(part.Arguments[0]) is { Kind: not CommandKind.Write })
-                    .SelectMany(static part => part.Keys)
-            );
+            return;
         }
+
+        Command[] parts = command.Parts ?? [command];
+        IEnumerable<string> readKeys = parts.Where(MayRead).SelectMany(static part => part.Keys);
+        _backend.Tracker.Track(tracking, readKeys);
     }
 
-    // A read behind a write of its key must stay tracked.
+    private static bool MayRead(Command command)
+    {
+        CommandInfo? info = CommandTable.Find(command.Arguments[0]);
+        return info is not null && info.Kind != CommandKind.Write;
+    }
+
     private void OnRun(Step step, byte[] reply)
     {
+        // The session adds nothing behind an EXEC that selects a database, so that EXEC is the last step.
         if (_selectedByExec is { } database && _pipeline.Count == 1)
         {
-            bool hasRun = reply is [(byte)'*', not (byte)'-', ..] || Errors.In(reply) == Errors.ReplyLost;
-            _server.Database = hasRun ? database : _server.Database;
+            if (HasTransactionRun(reply))
+            {
+                _serverCommands.Database = database;
+            }
+
             _selectedByExec = null;
         }
 
@@ -381,58 +509,66 @@ internal sealed class Session
             _backend.Tracker.OnWritten(step.Command!);
         }
 
+        // Tracks the keys again, because an earlier write of the same run may have just invalidated them.
         Track(step.Command!);
+    }
+
+    // EXEC replies with an array if the transaction has run, and with a null array ("*-1") if a watched key has
+    // changed.
+    private static bool HasTransactionRun(ReadOnlySpan<byte> execReply)
+    {
+        bool isArray = execReply.StartsWith("*"u8) && !execReply.StartsWith("*-"u8);
+        return isArray || Errors.In(execReply) == Errors.ReplyLost;
     }
 
     private void AddAlone(CommandInfo info, RespRequest request)
     {
-        (int database, byte[][] arguments) = (_server.Database, request.Arguments);
-        _pipeline.Add(
-            new Step(info, null, null, request.SizeBytes, info.Kind)
-            {
-                Keys = info.Name == "flushdb" && database > 0 ? [Databases.PrefixOf(database)] : [],
-                Work = () =>
-                    info.Name switch
-                    {
-                        _ when Flush.Is(info.Name, arguments) => _pipeline.FlushAsync(database, info.Name, arguments),
-                        "script" => _backend.Scripts.ExecuteAsync(arguments, Replies),
-                        _ => new KeyScans(_backend, _client, database, Replies).ExecuteAsync(info.Name, arguments),
-                    },
-            }
-        );
+        int database = _serverCommands.Database;
+        byte[][] arguments = request.Arguments;
+        bool flushesPrefix = info.Name == "flushdb" && database > 0;
+        var step = new Step(info, Command: null, Reply: null, request.SizeBytes, info.Kind)
+        {
+            Keys = flushesPrefix ? [Databases.PrefixOf(database)] : [],
+            Work = () => ExecuteAloneAsync(info.Name, arguments, database),
+        };
+        _pipeline.Add(step);
+    }
+
+    private Task<string?> ExecuteAloneAsync(string name, byte[][] arguments, int database)
+    {
+        if (Flush.IsFlushCommand(name, arguments))
+        {
+            return _pipeline.FlushAsync(database, name, arguments);
+        }
+
+        if (name == "script")
+        {
+            return _backend.Scripts.ExecuteAsync(arguments, Replies);
+        }
+
+        return new KeyScans(_backend, _client, database, Replies).ExecuteAsync(name, arguments);
     }
 
     private void AddCommand(CommandInfo info, in RespRequest request, string[] keys)
     {
         byte[][] arguments = request.Arguments;
-        bool readsValues =
-            info.ReadsValues
-            || (
-                info.Name == "set"
-                && arguments.Length > 3
-                && arguments.Skip(3).Any(static option => Ascii.EqualsIgnoreCase(option, "GET"u8))
-            );
-        var command = new Command(arguments, keys, readsValues, _known.Protocol);
+        bool readsValues = info.ReadsValues || IsSetWithGet(info, arguments);
+        var command = new Command(arguments, keys, readsValues, _knownReply.Protocol);
         int bytes = request.SizeBytes;
         foreach (string key in keys)
         {
-            bytes += Entry.OverheadBytes + (2 * key.Length);
+            bytes += SizeOfKey(key);
         }
 
         if (_multi is null)
         {
             _waitsForPipeline = info.Name == "watch";
             Track(command);
-            _pipeline.Add(
-                new Step(
-                    info,
-                    command,
-                    null,
-                    bytes,
-                    info.Kind,
-                    IsStrong: !_readsCopies || _watched.Count > 0 || _pushes?.Tracking is not null
-                )
-            );
+
+            // WATCH and CLIENT TRACKING report only later changes, so a stale copy would go unnoticed.
+            bool isWatching = _watched.Count > 0;
+            bool isStrong = !_readsCopies || isWatching || IsTracking;
+            _pipeline.Add(new Step(info, command, Reply: null, bytes, info.Kind, isStrong));
         }
         else if (info.Name == "watch")
         {
@@ -445,77 +581,119 @@ internal sealed class Session
         }
     }
 
-    private void ExecuteHere(CommandInfo info, byte[][] arguments)
+    private static bool IsSetWithGet(CommandInfo info, byte[][] arguments)
     {
-        switch (info.Name, _multi)
+        const int FirstOption = 3; // after SET, the key and the value
+        if (info.Name != "set" || arguments.Length <= FirstOption)
         {
-            case ("exec", { IsAborted: false } multi):
-                AddTransaction(info, multi);
-                return;
-            case ("exec", not null):
-                _known.Error("EXECABORT Transaction discarded because of previous errors.");
-                EndTransaction();
-                break;
-            case ("multi", not null):
-                _known.Error("ERR MULTI calls can not be nested");
-                break;
-            case ("exec" or "discard", null):
-                _known.Error($"ERR {info.Name.ToUpperInvariant()} without MULTI");
-                break;
-            case ("multi", null):
-                _multi = new Multi { Database = _server.Database };
-                _known.Ok();
-                break;
-            case ("discard", not null) or ("unwatch", null):
-                EndTransaction();
-                _known.Ok();
-                break;
-            case ("quit", _):
-                _known.Ok();
-                Close();
-                break;
-            case ("reset", _):
-                EndTransaction();
-                StopListening();
-                _server.Execute(info.Name, arguments);
-                break;
-            case ("ping", null) when IsOnlySubscriber && arguments.Length <= 2:
-                _known.Array(2);
-                _known.Bulk("pong");
-                _known.Bulk(arguments.Length == 2 ? arguments[1] : []);
-                break;
-            case ("ping", null) when _backend.Store.HasLostPrimary && _pushes is not { IsSubscribed: true }:
-                _known.Error(Errors.LostPrimary);
-                break;
-            case ("hello", null) when _pushes?.Tracking is { Redirect: 0 } && arguments is [_, [(byte)'2'], ..]:
-                _known.Error("ERR RESP2 has no invalidations; send CLIENT TRACKING OFF first");
-                break;
-            case (_, { } multi):
-                Queue(info, arguments, multi);
-                break;
-            default:
-                _server.Execute(info.Name, arguments);
-                break;
+            return false;
         }
 
-        Replies.Protocol = _known.Protocol;
-        _client.OnCommand(info, [], _known.Written.Span);
-        AddReply(info, _known.Take());
+        return arguments.Skip(FirstOption).Any(static option => Ascii.EqualsIgnoreCase(option, "GET"u8));
     }
 
-    // The reply is known now, and becomes a part of the transaction. SELECT applies only to the transaction until that
-    // has run.
-    private void Queue(CommandInfo info, byte[][] arguments, Multi multi)
+    // Executes a command of the kind Session. Its reply waits in the pipeline behind those of earlier commands.
+    private void ExecuteHere(CommandInfo info, byte[][] arguments)
     {
-        int selected = _server.Database;
-        _server.Database = multi.Database;
-        _server.Execute(info.Name, arguments);
-        multi.Database = _server.Database;
-        _server.Database = selected;
+        if (info.Name == "exec" && _multi is { IsAborted: false })
+        {
+            AddTransaction(info, _multi);
+            return;
+        }
 
-        int bytes = _known.Length + Entry.OverheadBytes;
-        multi.Add(InternalCommands.Literal(_known.Take()), bytes, CommandKind.Session);
-        _known.Raw(Queued);
+        if (info.Name == "quit")
+        {
+            _knownReply.Ok();
+            Close();
+        }
+        else if (info.Name == "reset")
+        {
+            EndTransaction();
+            StopListening();
+            _serverCommands.Execute(info.Name, arguments);
+        }
+        else if (_multi is null)
+        {
+            ExecuteOutsideTransaction(info, arguments);
+        }
+        else
+        {
+            ExecuteInsideTransaction(info, arguments, _multi);
+        }
+
+        Replies.Protocol = _knownReply.Protocol;
+        _client.OnCommand(info, keys: [], _knownReply.Written.Span);
+        AddReply(info, _knownReply.Take());
+    }
+
+    private void ExecuteOutsideTransaction(CommandInfo info, byte[][] arguments)
+    {
+        switch (info.Name)
+        {
+            case "exec" or "discard":
+                _knownReply.Error($"ERR {info.Name.ToUpperInvariant()} without MULTI");
+                break;
+            case "multi":
+                _multi = new Multi { Database = _serverCommands.Database };
+                _knownReply.Ok();
+                break;
+            case "unwatch":
+                EndTransaction();
+                _knownReply.Ok();
+                break;
+            case "ping" when IsResp2Subscriber && arguments.Length <= 2:
+                _knownReply.Array(2);
+                _knownReply.Bulk("pong");
+                _knownReply.Bulk(arguments.Length == 2 ? arguments[1] : []);
+                break;
+            case "ping" when _backend.Store.HasLostPrimary && !IsSubscribed:
+                _knownReply.Error(Errors.LostPrimary);
+                break;
+            case "hello" when _pushes?.Tracking is { Redirect: 0 } && AsksForResp2(arguments):
+                _knownReply.Error("ERR RESP2 has no invalidations; send CLIENT TRACKING OFF first");
+                break;
+            default:
+                _serverCommands.Execute(info.Name, arguments);
+                break;
+        }
+    }
+
+    private static bool AsksForResp2(byte[][] hello) => hello.Length > 1 && hello[1].AsSpan().SequenceEqual("2"u8);
+
+    private void ExecuteInsideTransaction(CommandInfo info, byte[][] arguments, Multi multi)
+    {
+        switch (info.Name)
+        {
+            case "exec": // only that of an aborted transaction arrives here
+                _knownReply.Error("EXECABORT Transaction discarded because of previous errors.");
+                EndTransaction();
+                break;
+            case "multi":
+                _knownReply.Error("ERR MULTI calls can not be nested");
+                break;
+            case "discard":
+                EndTransaction();
+                _knownReply.Ok();
+                break;
+            default:
+                QueueServerCommand(info, arguments, multi);
+                break;
+        }
+    }
+
+    // Executes the command now, and stores its reply as a part of the transaction. A SELECT changes only the database
+    // of the transaction, until EXEC has run.
+    private void QueueServerCommand(CommandInfo info, byte[][] arguments, Multi multi)
+    {
+        int selected = _serverCommands.Database;
+        _serverCommands.Database = multi.Database;
+        _serverCommands.Execute(info.Name, arguments);
+        multi.Database = _serverCommands.Database;
+        _serverCommands.Database = selected;
+
+        int bytes = _knownReply.Length + Entry.OverheadBytes;
+        multi.Add(InternalCommands.Literal(_knownReply.Take()), bytes, CommandKind.Session);
+        _knownReply.Raw(Queued);
     }
 
     private void AddTransaction(CommandInfo exec, Multi multi)
@@ -523,23 +701,23 @@ internal sealed class Session
         // Without the versions of the watched keys, they must count as changed.
         if (_hasWatchFailed)
         {
-            _known.NullArray();
-            AddReply(exec, _known.Take());
+            _knownReply.NullArray();
+            AddReply(exec, _knownReply.Take());
         }
         else
         {
             var command = new Command(
                 ["EXEC"u8.ToArray()],
-                [.. _watched.Keys],
-                false,
-                _known.Protocol,
-                [.. multi.Parts],
-                [.. _watched.Values]
+                Keys: [.. _watched.Keys],
+                ReadsValues: false,
+                _knownReply.Protocol,
+                Parts: [.. multi.Parts],
+                Versions: [.. _watched.Values]
             );
             Track(command);
             int bytes = multi.SizeBytes + _watchedBytes + Entry.OverheadBytes;
-            _pipeline.Add(new Step(exec, command, null, bytes, multi.Kind));
-            if (multi.Database != _server.Database)
+            _pipeline.Add(new Step(exec, command, Reply: null, bytes, multi.Kind));
+            if (multi.Database != _serverCommands.Database)
             {
                 _selectedByExec = multi.Database;
                 _waitsForPipeline = true;
@@ -550,14 +728,22 @@ internal sealed class Session
     }
 
     private void AddReply(CommandInfo? info, byte[] reply) =>
-        _pipeline.Add(new Step(info, null, reply, reply.Length + Command.ArgumentOverheadBytes));
+        _pipeline.Add(new Step(info, Command: null, reply, reply.Length + Command.ArgumentOverheadBytes));
 
     private void OnWatched(IEnumerable<KeyVersion>? versions)
     {
-        _hasWatchFailed |= versions is null;
-        foreach ((string key, LogPosition version) in versions ?? [])
+        if (versions is null)
         {
-            _watchedBytes += _watched.TryAdd(key, version) ? Entry.OverheadBytes + (2 * key.Length) : 0;
+            _hasWatchFailed = true;
+            return;
+        }
+
+        foreach ((string key, LogPosition version) in versions)
+        {
+            if (_watched.TryAdd(key, version))
+            {
+                _watchedBytes += SizeOfKey(key);
+            }
         }
     }
 
@@ -565,17 +751,20 @@ internal sealed class Session
     {
         _watched.Clear();
         _watched.TrimExcess();
-        (_multi, _watchedBytes, _hasWatchFailed) = (null, 0, false);
+        _watchedBytes = 0;
+        _hasWatchFailed = false;
+        _multi = null;
     }
 
     private void Close()
     {
         _requests.Clear();
         _requests.TrimExcess();
-        (_requestBytes, IsClosing) = (0, true);
+        _requestBytes = 0;
+        IsClosing = true;
     }
 
-    // The commands since MULTI. After an error it keeps none.
+    // An open transaction: the commands since MULTI. After an error it is aborted, and keeps no commands.
     private sealed class Multi
     {
         public List<Command> Parts { get; private set; } = [];
@@ -592,14 +781,32 @@ internal sealed class Session
 
         public void Add(Command part, int bytes, CommandKind kind)
         {
-            if (!IsAborted)
+            if (IsAborted)
             {
-                Parts.Add(part);
-                (SizeBytes, KeyCount) = (SizeBytes + bytes, KeyCount + part.Keys.Length);
-                Kind = kind is CommandKind.Write or CommandKind.Script && Kind != CommandKind.Script ? kind : Kind;
+                return;
+            }
+
+            Parts.Add(part);
+            SizeBytes += bytes;
+            KeyCount += part.Keys.Length;
+
+            // A transaction with a script runs like a script. Otherwise one with a write runs like a write.
+            if (kind == CommandKind.Script)
+            {
+                Kind = CommandKind.Script;
+            }
+            else if (kind == CommandKind.Write && Kind != CommandKind.Script)
+            {
+                Kind = CommandKind.Write;
             }
         }
 
-        public void Abort() => (Parts, SizeBytes, KeyCount, IsAborted) = ([], 0, 0, true);
+        public void Abort()
+        {
+            Parts = [];
+            SizeBytes = 0;
+            KeyCount = 0;
+            IsAborted = true;
+        }
     }
 }

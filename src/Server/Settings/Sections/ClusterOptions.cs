@@ -2,7 +2,7 @@ using Diststore.Server.Settings.Values;
 
 namespace Diststore.Server.Settings.Sections;
 
-/// <summary>The section <c>Cluster</c>, as far as nodes and gateways share it.</summary>
+/// <summary>The settings of the section <c>Cluster</c> that both nodes and gateways have.</summary>
 public abstract record ClusterOptions
 {
     /// <summary>The name of the cluster. All its nodes and gateways need the same one.</summary>

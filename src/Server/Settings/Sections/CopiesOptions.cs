@@ -11,7 +11,9 @@ public sealed record CopiesOptions
     [Range(typeof(ByteSize), "0", "1024 GiB")]
     public ByteSize MaxBytes { get; set; } = ByteSize.FromMiB(256);
 
-    /// <summary>Reads return nothing older unless the request allows it. Use the same value on all nodes.</summary>
-    [Range(typeof(Duration), "00:00:00.05", "1.00:00:00")] // timers add up several of it, and run at most 49 days
+    /// <summary>
+    /// The maximum age of data in a read, unless the request allows more. Use the same value on all nodes.
+    /// </summary>
+    [Range(typeof(Duration), "00:00:00.05", "1.00:00:00")] // timers use multiples of it, and allow only 49 days
     public Duration MaxStaleness { get; set; } = new(TimeSpan.FromSeconds(1));
 }

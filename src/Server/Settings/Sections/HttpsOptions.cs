@@ -11,11 +11,15 @@ public sealed record HttpsOptions
     [Range(0, IPEndPoint.MaxPort)]
     public int Port { get; set; } = 8444;
 
-    /// <summary>Serves the HTTP API with TLS. Reloaded when it changes, like the next two.</summary>
+    /// <summary>
+    /// The certificate for TLS. This file, Https:KeyFile and Https:ClientCaFile are reloaded when they change.
+    /// </summary>
     /// <value>a PEM file: the certificate, then its intermediate certificates</value>
     public string? CertificateFile { get; set; }
 
-    /// <summary>Readable for the user of this process only. It can be the same file.</summary>
+    /// <summary>
+    /// The private key. Only the user of this process should be able to read it. It can be in Https:CertificateFile.
+    /// </summary>
     /// <value>a PEM file with the key of Https:CertificateFile, without a passphrase</value>
     public string? KeyFile { get; set; }
 

@@ -10,9 +10,12 @@ public sealed record NodeOptions
     /// <value>the IPv4 address of this machine that other nodes can reach</value>
     public string Address { get; set; } = "127.0.0.1";
 
-    /// <summary>Unique in the cluster, and the same after every restart. Responses carry it.</summary>
+    /// <summary>
+    /// The name of this node or gateway, which responses carry. It must be unique in the cluster, and the same after
+    /// every restart.
+    /// </summary>
     /// <value>1 to 64 letters, digits, dots, dashes or underscores, not dots alone</value>
     /// <default>host name</default>
     [Name]
-    public string Name { get; set; } = Dns.GetHostName(); // in full, because its first part may not be unique
+    public string Name { get; set; } = Dns.GetHostName(); // the full name, because the short one may not be unique
 }

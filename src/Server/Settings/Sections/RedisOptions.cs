@@ -15,7 +15,7 @@ public sealed record RedisOptions
     public int Port { get; set; }
 
     /// <summary>
-    /// The same, usually 6380, but reads return what this machine has, at most Copies:MaxStaleness old.
+    /// A second port of the Redis protocol, usually 6380. Reads can return copies, at most Copies:MaxStaleness old.
     /// </summary>
     /// <value>a port, or 0 for none</value>
     [Range(0, IPEndPoint.MaxPort)]

@@ -14,7 +14,7 @@ public sealed class SecurityOptions
     /// </value>
     public string? ClusterKey { get; set; }
 
-    /// <summary>Use it instead of Security:ClusterKey.</summary>
+    /// <summary>The file with the cluster key. Use it instead of Security:ClusterKey.</summary>
     /// <value>a file that holds only Security:ClusterKey</value>
     public string? ClusterKeyFile { get; set; }
 
@@ -22,7 +22,7 @@ public sealed class SecurityOptions
     public bool AllowInsecure { get; set; }
 
     /// <summary>
-    /// Bearer tokens that allow everything. Without any token, the API is open. Put them into a file, see next.
+    /// Bearer tokens that allow everything. Without any token, the API is open. Prefer Security:TokensFile.
     /// </summary>
     /// <value>one or more bearer tokens without spaces, separated by commas</value>
     [MinLength(1, ErrorMessage = "An empty list would leave the API open.")]

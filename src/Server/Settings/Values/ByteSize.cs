@@ -10,9 +10,10 @@ namespace Diststore.Server.Settings.Values;
 [TypeConverter(typeof(Converter))]
 public readonly record struct ByteSize(long Bytes) : IComparable
 {
+    // Largest first. The last unit is the byte, which has no suffix.
     private static readonly (string Name, int Shift)[] Units = [("GiB", 30), ("MiB", 20), ("KiB", 10), ("", 0)];
 
-    /// <summary>Returns a size of so many mebibytes.</summary>
+    /// <summary>Creates a size from a number of mebibytes.</summary>
     public static ByteSize FromMiB(long count) => new(count << 20);
 
     /// <inheritdoc/>
@@ -22,8 +23,13 @@ public readonly record struct ByteSize(long Bytes) : IComparable
     public override string ToString()
     {
         long bytes = Bytes;
+        if (bytes == 0)
+        {
+            return "0";
+        }
+
         (string name, int shift) = Units.First(unit => bytes % (1L << unit.Shift) == 0);
-        return bytes == 0 ? "0" : $"{bytes >> shift} {name}".TrimEnd();
+        return $"{bytes >> shift} {name}".TrimEnd();
     }
 
     private sealed class Converter : TextConverter
@@ -34,7 +40,8 @@ public readonly record struct ByteSize(long Bytes) : IComparable
                 text.EndsWith(unit.Name, StringComparison.OrdinalIgnoreCase)
             );
             string digits = text[..^name.Length].Trim();
-            if (!long.TryParse(digits, NumberStyles.None, null, out long count) || count > long.MaxValue >> shift)
+            long maxCount = long.MaxValue >> shift;
+            if (!long.TryParse(digits, NumberStyles.None, provider: null, out long count) || count > maxCount)
             {
                 throw new ConfigurationException("It takes a size in bytes, KiB, MiB or GiB.");
             }

@@ -18,9 +18,14 @@ public readonly record struct Duration(TimeSpan Value) : IComparable
 
     private sealed class Converter : TextConverter
     {
-        protected override object Parse(string text) =>
-            text.Contains(':') && TimeSpan.TryParse(text, CultureInfo.InvariantCulture, out TimeSpan time)
-                ? new Duration(time)
-                : throw new ConfigurationException("It takes a time as hh:mm:ss or d.hh:mm:ss.");
+        protected override object Parse(string text)
+        {
+            if (!text.Contains(':') || !TimeSpan.TryParse(text, CultureInfo.InvariantCulture, out TimeSpan time))
+            {
+                throw new ConfigurationException("It takes a time as hh:mm:ss or d.hh:mm:ss.");
+            }
+
+            return new Duration(time);
+        }
     }
 }
