@@ -1,3 +1,4 @@
+using System.Globalization;
 using Diststore.Server.Settings;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
@@ -27,6 +28,7 @@ public sealed partial class ConsoleLog : IDisposable
     public ConsoleLog(IConfiguration configuration, LogLevel level = LogLevel.Information)
     {
         ArgumentNullException.ThrowIfNull(configuration);
+        CheckTimestampFormat(configuration);
         _settings = configuration.GetSection("Logging");
         _level = level;
         var services = new ServiceCollection();
@@ -71,6 +73,22 @@ public sealed partial class ConsoleLog : IDisposable
 
     /// <inheritdoc/>
     public void Dispose() => _services.Dispose();
+
+    // The formatters do not check this setting. They would throw when they write the first entry.
+    private static void CheckTimestampFormat(IConfiguration configuration)
+    {
+        const string Setting = "Logging:Console:FormatterOptions:TimestampFormat";
+        try
+        {
+            _ = DateTimeOffset.UnixEpoch.ToString(configuration[Setting], CultureInfo.InvariantCulture);
+        }
+        catch (FormatException)
+        {
+            throw new ConfigurationException(
+                $"{Setting} is invalid. It takes a .NET format for dates and times, such as HH:mm:ss."
+            );
+        }
+    }
 
     private static void AddDefaultOptions(IServiceCollection services)
     {

@@ -1,4 +1,5 @@
 using System.ComponentModel.DataAnnotations;
+using System.Reflection;
 using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Server.Settings;
@@ -75,9 +76,29 @@ internal static class SettingsBinder
             {
                 null => Unknown(name),
                 ConfigurationException format => Invalid(name, format.Message),
-                _ => Invalid(name, "See docs/settings.md."),
+                _ => Invalid(name, DescribeValidValues(options, property)),
             };
         }
+    }
+
+    // For the types that the binder converts itself. Sizes and times have converters with their own messages.
+    private static string DescribeValidValues(object options, string propertyName)
+    {
+        PropertyInfo[] properties = options.GetType().GetProperties();
+        PropertyInfo? property = Array.Find(properties, candidate =>
+            candidate.Name.Equals(propertyName, StringComparison.OrdinalIgnoreCase)
+        );
+        if (property?.PropertyType == typeof(bool))
+        {
+            return "It takes true or false.";
+        }
+
+        if (property?.PropertyType == typeof(int) && property.GetCustomAttribute<RangeAttribute>() is { } range)
+        {
+            return $"It takes a whole number from {range.Minimum} to {range.Maximum}.";
+        }
+
+        return "See docs/settings.md.";
     }
 
     private static ConfigurationException Unknown(string name) =>

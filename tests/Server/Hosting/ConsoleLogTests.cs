@@ -77,6 +77,31 @@ public sealed class ConsoleLogTests : IDisposable
     public void An_invalid_setting_is_refused(string name, string value) =>
         Assert.Throws<ConfigurationException>(() => Capture(new() { [name] = value }, static _ => { }));
 
+    [Fact]
+    public void An_invalid_timestamp_format_is_refused_with_the_name_of_its_setting()
+    {
+        const string Setting = "Logging:Console:FormatterOptions:TimestampFormat";
+
+        var error = Assert.Throws<ConfigurationException>(() => Capture(new() { [Setting] = "%" }, static _ => { }));
+
+        Assert.StartsWith($"{Setting} is invalid.", error.Message, StringComparison.Ordinal);
+    }
+
+    /// <summary>Any client can cause such warnings, by asking for an invalid range of a file.</summary>
+    [Fact]
+    public void Static_files_log_errors_but_no_warnings()
+    {
+        const string Category = "Microsoft.AspNetCore.StaticFiles.StaticFileMiddleware";
+
+        string[] lines = Capture([], static log =>
+        {
+            Write(log, Category, LogLevel.Warning);
+            Write(log, Category, LogLevel.Error);
+        });
+
+        Assert.Contains($"fail: {Category}", Assert.Single(lines), StringComparison.Ordinal);
+    }
+
     public void Dispose() => Console.SetOut(_before);
 
     private static string[] Capture(Dictionary<string, string?> settings, Action<ConsoleLog> write)

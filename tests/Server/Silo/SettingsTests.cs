@@ -174,7 +174,8 @@ public sealed class SettingsTests
     }
 
     [Theory]
-    [InlineData("Http:Port", "abc", "is invalid")]
+    [InlineData("Http:Port", "abc", "is invalid. It takes a whole number from 0 to 65535.")]
+    [InlineData("limits:maxstreams", "99999999999", "It takes a whole number from 1 to")]
     [InlineData("Http:Port", "0", "on a gateway only")]
     [InlineData("Http:Port", "65536", "and 65535")]
     [InlineData("Http:Port", "", "is invalid")]
@@ -201,7 +202,8 @@ public sealed class SettingsTests
     [InlineData("Data:MaxBytes", "-1", "a size")]
     [InlineData("Data:CacheBytes", "1 KiB", "between 1 MiB and 1024 GiB")]
     [InlineData("Multicast:Group", "10.1.1.1", "multicast address")]
-    [InlineData("Multicast:Enabled", "yes", "is invalid")]
+    [InlineData("Multicast:Enabled", "yes", "is invalid. It takes true or false.")]
+    [InlineData("Masters:Eligible", "no", "is invalid. It takes true or false.")]
     [InlineData("Masters:MinInSync", "3", "1 and 2")]
     [InlineData("Masters:Eligible", "false", "needs Cluster:Join")]
     [InlineData("Masters:ReplyTimeout", "5", "hh:mm:ss")]
@@ -216,6 +218,8 @@ public sealed class SettingsTests
     [InlineData("Http", "1", "There is no setting")]
     [InlineData("Url", "1", "There is no setting")]
     [InlineData("Http:Port:Number", "1", "There is no setting")]
+    [InlineData("Http:AllowedHosts:x", "a", "There is no setting")]
+    [InlineData("Limits:MaxValueBytes:Bytes", "1", "There is no setting")]
     [InlineData("Data:Path:0", "a", "There is no setting")]
     public void An_invalid_value_is_refused_with_the_name_of_its_setting(string name, string value, string words)
     {
@@ -223,6 +227,15 @@ public sealed class SettingsTests
         Assert.Contains($"Diststore:{name}", message, StringComparison.Ordinal);
         Assert.Contains(words, message, StringComparison.Ordinal);
         Assert.DoesNotContain('\n', message);
+    }
+
+    [Theory]
+    [InlineData("Security:Tokens")]
+    [InlineData("security:ClusterKey")]
+    public void A_name_below_a_secret_setting_is_refused_and_not_shown(string setting)
+    {
+        string message = Assert.Throws<ConfigurationException>(() => Read(($"{setting}:hunter2", "a"))).Message;
+        Assert.Equal($"Diststore:{setting} is invalid. It has no settings below it.", message);
     }
 
     [Fact]
