@@ -17,7 +17,7 @@ public sealed class AvailabilityTests : IDisposable
         string refused
     )
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, HasSeparateVoter = true }
         );
         using GatewayProcess gateway = await cluster.StartGatewayAsync();
@@ -93,7 +93,7 @@ public sealed class AvailabilityTests : IDisposable
         return bytes;
     }
 
-    private async Task WaitForAllAsync(TestCluster cluster, GatewayProcess gateway, WriteStatus expected)
+    private async Task WaitForAllAsync(ProcessCluster cluster, GatewayProcess gateway, WriteStatus expected)
     {
         foreach (HttpApi http in cluster.Running.Select(static node => node.Http).Append(gateway.Http))
         {

@@ -35,7 +35,7 @@ public sealed class AwayTests(ITestOutputHelper output)
         var time = TimeSpan.FromSeconds(LongRun.Number("DISTSTORE_AWAY_SECONDS", 2));
 
         // With two nodes, no other node can replace the one that is away.
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
         var clock = Stopwatch.StartNew();
         var writer = new NumberedWrites(keys);
         await writer.FillAsync(cluster[1].Http, Connections, cluster.Tails);
@@ -75,7 +75,7 @@ public sealed class AwayTests(ITestOutputHelper output)
     }
 
     private static async Task CheckAllAsync(
-        TestCluster cluster,
+        ProcessCluster cluster,
         SiloProcess away,
         SiloProcess stays,
         NumberedWrites writer

@@ -21,7 +21,7 @@ public sealed class BackupTests
     [SkippableFact, Trait("Category", "long")]
     public async Task What_was_acknowledged_before_a_backup_is_there_after_a_restore_and_versions_and_changes_go_on()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Recovery);
         var up = new UpNodes([.. cluster.Nodes]);
@@ -72,7 +72,7 @@ public sealed class BackupTests
     [SkippableFact, Trait("Category", "nightly")]
     public async Task What_was_acknowledged_is_in_a_backup_that_is_asked_for_at_once()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Recovery);
         for (int number = 0; number < 100; number++)
@@ -89,7 +89,7 @@ public sealed class BackupTests
     [SkippableFact, Trait("Category", "nightly")]
     public async Task A_backup_whose_master_dies_under_it_breaks_off_and_is_refused()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Recovery);
         foreach (int number in Enumerable.Range(0, LargeValues))
@@ -123,7 +123,7 @@ public sealed class BackupTests
     }
 
     private static async Task<Backup> TakeAsync(
-        TestCluster cluster,
+        ProcessCluster cluster,
         HttpApi gateway,
         OwnKeysWriter[] writers,
         ChangeFollower follower
@@ -168,7 +168,7 @@ public sealed class BackupTests
     }
 
     private static async Task CheckVersionsAndChangesAsync(
-        TestCluster cluster,
+        ProcessCluster cluster,
         Backup backup,
         ChangeFollower follower,
         string at
@@ -197,7 +197,7 @@ public sealed class BackupTests
     }
 
     // Clients may still have ids and versions from after the backup. The new history must not reuse them.
-    private static async Task CheckLostWritesAsync(TestCluster cluster, Backup backup, string at)
+    private static async Task CheckLostWritesAsync(ProcessCluster cluster, Backup backup, string at)
     {
         foreach (SiloProcess node in cluster.Nodes)
         {

@@ -25,7 +25,7 @@ public sealed class BoundsTests
     [InlineData(true)]
     public async Task Nodes_and_gateway_serve(bool greatest)
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 2, Settings = Of(SettingBounds.Silo, greatest) }
         );
         using GatewayProcess gateway = await cluster.StartGatewayAsync(Of(SettingBounds.Gateway, greatest));

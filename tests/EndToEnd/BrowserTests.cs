@@ -166,7 +166,7 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
     /// <summary>A node, a web server at its address, and the browser. Empty if the browser is missing.</summary>
     public sealed class Machine : IAsyncLifetime
     {
-        private TestCluster? _cluster;
+        private ProcessCluster? _cluster;
         private WebApplication? _pages;
         private Browser? _browser;
 
@@ -182,7 +182,7 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
                 return;
             }
 
-            _cluster = await TestCluster.StartAsync(
+            _cluster = await ProcessCluster.StartAsync(
                 new ClusterShape { Nodes = 1, Settings = ["Http:AllowedHosts=node.test"] }
             );
             await Node.PutUntilDoneAsync("first", "1", _cluster.Tails);

@@ -20,7 +20,7 @@ public sealed class CaptureTests : IDisposable
         Skip.IfNot(FakeClock.Missing is null, FakeClock.Missing);
         Skip.If(Programs.Find("tcpdump") is null, "tcpdump is not installed (Debian: apt-get install tcpdump)");
         using NetworkNamespace network = NetworkNamespace.Create();
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape
             {
                 Nodes = 3,

@@ -13,7 +13,7 @@ public sealed class ConnectionQueueTests
     [Fact, Trait("Category", "long")]
     public async Task A_thousand_clients_connect_while_a_node_is_paused()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 1 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 1 });
         int port = new Uri(cluster[1].Http.Url).Port;
         TcpClient[] clients = [.. Enumerable.Range(0, Clients).Select(static _ => new TcpClient())];
         cluster[1].Process.Pause();

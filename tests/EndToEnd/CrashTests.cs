@@ -50,7 +50,7 @@ public sealed class CrashTests(ITestOutputHelper output)
     {
         Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
         using Lan lan = Lan.Create(3);
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Lan = lan });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3, Lan = lan });
         Fault[] faults = Enum.GetValues<Fault>();
         int rounds = LongRun.Number("DISTSTORE_CRASH_ROUNDS", faults.Length);
         var duration = TimeSpan.FromMinutes(LongRun.Number("DISTSTORE_CRASH_MINUTES", 0));
@@ -100,7 +100,7 @@ public sealed class CrashTests(ITestOutputHelper output)
     }
 
     // Harms one or two nodes for a while, then lets all nodes run.
-    private static async Task HarmAsync(Fault fault, TestCluster cluster, Lan lan, UpNodes up, Random random)
+    private static async Task HarmAsync(Fault fault, ProcessCluster cluster, Lan lan, UpNodes up, Random random)
     {
         SiloProcess[] order = [.. cluster.Nodes.OrderBy(_ => random.Next())];
         SiloProcess[] victims = [.. order.Take(random.Next(4) == 0 ? 2 : 1)];
@@ -141,7 +141,7 @@ public sealed class CrashTests(ITestOutputHelper output)
     }
 
     // Writes must be acknowledged again, and two masters be in sync.
-    private static async Task RecoverAsync(TestCluster cluster, OwnKeysWriter[] writers, string at)
+    private static async Task RecoverAsync(ProcessCluster cluster, OwnKeysWriter[] writers, string at)
     {
         int before = writers.Sum(static writer => writer.Acknowledged);
         await Eventually.TrueAsync(

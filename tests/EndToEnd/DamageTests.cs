@@ -16,7 +16,7 @@ public sealed class DamageTests
     [SkippableFact]
     public async Task When_a_sync_finds_damage_of_the_last_master_its_data_is_kept_and_no_node_replaces_it()
     {
-        await using TestCluster cluster = await StartAsync();
+        await using ProcessCluster cluster = await StartAsync();
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         SiloProcess alone = cluster[view.Primary!];
         SiloProcess learner = cluster[view.Secondary!];
@@ -64,7 +64,7 @@ public sealed class DamageTests
     [SkippableFact]
     public async Task A_backup_that_meets_damage_breaks_off_and_the_master_syncs_in_full()
     {
-        await using TestCluster cluster = await StartAsync();
+        await using ProcessCluster cluster = await StartAsync();
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         SiloProcess damaged = cluster[view.Secondary!]; // backups read from the secondary
         SiloProcess other = cluster[view.Primary!];
@@ -91,7 +91,7 @@ public sealed class DamageTests
     [SkippableFact]
     public async Task A_watch_that_reads_damage_is_never_incomplete_and_the_other_master_takes_over()
     {
-        await using TestCluster cluster = await StartAsync();
+        await using ProcessCluster cluster = await StartAsync();
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         SiloProcess damaged = cluster[view.Primary!];
         SiloProcess other = cluster[view.Secondary!];
@@ -122,7 +122,7 @@ public sealed class DamageTests
     }
 
     // A node with a repaired store starts again, and refuses connections for a moment.
-    private static Task<Answer> AnswerAsync(Func<Task<Answer>> send, TestCluster cluster) =>
+    private static Task<Answer> AnswerAsync(Func<Task<Answer>> send, ProcessCluster cluster) =>
         Eventually.GetAsync<Answer>(
             async () => await send().OrNothingAsync() is { } answer ? (answer, null) : (null, "no answer"),
             Deadline,
@@ -130,7 +130,7 @@ public sealed class DamageTests
         );
 
     // The response is complete or breaks off.
-    private static async Task ReadChangesAsync(SiloProcess node, TestCluster cluster)
+    private static async Task ReadChangesAsync(SiloProcess node, ProcessCluster cluster)
     {
         try
         {
@@ -155,9 +155,9 @@ public sealed class DamageTests
             .EnumerateArray()
             .Select(static key => key.GetProperty("key").GetString());
 
-    private static async Task<TestCluster> StartAsync()
+    private static async Task<ProcessCluster> StartAsync()
     {
-        TestCluster cluster = await TestCluster.StartAsync(
+        ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 2, Settings = [Damage.SmallCache] }
         );
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
@@ -168,7 +168,7 @@ public sealed class DamageTests
 
     // The damaged node must continue with a new store and a full sync from the other one.
     private static async Task WaitForFullSyncAsync(
-        TestCluster cluster,
+        ProcessCluster cluster,
         SiloProcess damaged,
         SiloProcess other,
         ClusterView before

@@ -246,10 +246,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
     /// <summary>Three nodes and the browser. Empty if the browser is missing.</summary>
     public sealed class Machine : IAsyncLifetime
     {
-        private TestCluster? _cluster;
+        private ProcessCluster? _cluster;
         private Browser? _browser;
 
-        internal TestCluster Cluster => _cluster!;
+        internal ProcessCluster Cluster => _cluster!;
 
         internal HttpApi Api => Cluster.Running.Last().Http;
 
@@ -258,7 +258,7 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         {
             if (Browser.Missing is null)
             {
-                _cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+                _cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
                 await Api.PutUntilDoneAsync("first", "1", _cluster.Tails);
                 _browser = await Browser.StartAsync();
             }

@@ -9,7 +9,7 @@ public sealed class DatagramTests
     [Fact, Trait("Category", "nightly")]
     public async Task Three_nodes_work_with_nothing_installed()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         await ReplicatedWorksAsync(cluster);
         await LocalOnlyIsFoundAsync(cluster);
     }
@@ -17,7 +17,7 @@ public sealed class DatagramTests
     [Fact, Trait("Category", "nightly")]
     public async Task Without_multicast_everything_works()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = ["Multicast:Enabled=false"] }
         );
         await ReplicatedWorksAsync(cluster);
@@ -30,7 +30,7 @@ public sealed class DatagramTests
         Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
         using NetworkNamespace network = NetworkNamespace.Create();
         network.DropDatagrams();
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Network = network }
         );
         await ReplicatedWorksAsync(cluster);
@@ -39,7 +39,7 @@ public sealed class DatagramTests
         Assert.True(network.DroppedDatagrams() > 0, "no datagram was sent at all");
     }
 
-    private static async Task ReplicatedWorksAsync(TestCluster cluster)
+    private static async Task ReplicatedWorksAsync(ProcessCluster cluster)
     {
         foreach (SiloProcess node in cluster.Nodes)
         {
@@ -69,7 +69,7 @@ public sealed class DatagramTests
         Assert.Equal(404, (await HttpApi.SteadyAsync(() => third.Http.ReadAsync("never there"))).Status);
     }
 
-    private static async Task LocalOnlyIsFoundAsync(TestCluster cluster)
+    private static async Task LocalOnlyIsFoundAsync(ProcessCluster cluster)
     {
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         SiloProcess holder = cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));

@@ -13,7 +13,7 @@ public sealed class DiskTests
     [SkippableFact, Trait("Category", "long")]
     public async Task A_damaged_table_of_the_secondary_is_never_served_and_it_syncs_in_full()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 2, Settings = [Damage.SmallCache] }
         );
         string[] keys = Damage.LargeKeys;
@@ -178,7 +178,7 @@ public sealed class DiskTests
     public async Task A_secondary_whose_disk_is_full_is_dropped_and_nothing_is_lost()
     {
         using SmallDisk disk = SmallDisk.Mount("64m");
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape
             {
                 Nodes = 2,

@@ -10,7 +10,7 @@ public sealed class DownNodeTests
     [SkippableFact]
     public async Task A_killed_node_is_reported_until_an_operator_forgets_it_and_a_stopped_one_is_not()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 4 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 4 });
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         SiloProcess[] others = [.. cluster.Nodes.Where(node => !view.Masters.Contains(node.Name))];

@@ -10,7 +10,7 @@ public sealed class EventsTests
     [SkippableFact, Trait("Category", "nightly")]
     public async Task Events_tell_why_and_outlive_a_restart_of_every_node()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         using GatewayProcess gateway = await cluster.StartGatewayAsync();
         await gateway.Http.PostUntilDoneAsync("key", "1", cluster.Tails);
         ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
@@ -59,7 +59,7 @@ public sealed class EventsTests
     }
 
     // Returns the event as JSON.
-    private static Task<string> WaitForAsync(TestCluster cluster, HttpApi http, string kind, string words) =>
+    private static Task<string> WaitForAsync(ProcessCluster cluster, HttpApi http, string kind, string words) =>
         Eventually.GetAsync<string>(
             async () =>
             {

@@ -23,7 +23,7 @@ public sealed class FreshnessTests(ITestOutputHelper output)
     {
         Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
         using NetworkNamespace network = NetworkNamespace.Create();
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = Nodes, Network = network }
         );
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
@@ -36,7 +36,7 @@ public sealed class FreshnessTests(ITestOutputHelper output)
         Assert.True(network.DroppedDatagrams() > 0, "no datagram was sent at all");
     }
 
-    private async Task NoneIsTooOldAsync(TestCluster cluster, RewrittenKey key, string how)
+    private async Task NoneIsTooOldAsync(ProcessCluster cluster, RewrittenKey key, string how)
     {
         await key.RunAsync(TimeSpan.FromSeconds(LongRun.Number("DISTSTORE_FRESHNESS_SECONDS", 8)));
 

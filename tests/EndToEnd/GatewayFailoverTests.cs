@@ -11,7 +11,7 @@ public sealed class GatewayFailoverTests
     [SkippableFact, Trait("Category", "nightly")]
     public async Task The_gateway_goes_on_whichever_silo_is_killed()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         using GatewayProcess gateway = await cluster.StartGatewayAsync();
         var acknowledged = new ConcurrentDictionary<string, string>();
         int number = 0;
@@ -47,7 +47,7 @@ public sealed class GatewayFailoverTests
     private static async Task AllReadableAsync(
         HttpApi http,
         ConcurrentDictionary<string, string> acknowledged,
-        TestCluster cluster
+        ProcessCluster cluster
     )
     {
         foreach ((string key, string value) in acknowledged)

@@ -26,7 +26,7 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
     [SkippableFact]
     public async Task No_read_is_older_than_the_bound()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         using GatewayProcess gateway = await cluster.StartGatewayAsync($"Node:Name={Name}");
         await NoneIsTooOldAsync(cluster, gateway, "undisturbed", static _ => Task.CompletedTask);
         await NoneIsTooOldAsync(cluster, gateway, "the gateway is paused", _ => PauseAsync(gateway.Process));
@@ -55,7 +55,7 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
         using Lan lan = Lan.Create(4);
         NetworkNamespace machine = lan.Machines[3];
         List<DelayedRelay> relays = [];
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Lan = lan });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3, Lan = lan });
         try
         {
             // The gateway must connect to the silo's own address. A redirect puts the relay in between.
@@ -98,7 +98,7 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
         Regex.Matches(gateway.Process.Output, "Polling ([^ ]+) for invalidations[.]")[^1].Groups[1].Value;
 
     private async Task NoneIsTooOldAsync(
-        TestCluster cluster,
+        ProcessCluster cluster,
         GatewayProcess gateway,
         string what,
         Func<TimeSpan, Task> disturb

@@ -20,7 +20,7 @@ public sealed class GatewayTests
     [SkippableFact, Trait("Category", "nightly")]
     public async Task Calls_to_a_killed_node_end_when_it_is_declared_dead()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         using GatewayProcess gateway = await cluster.StartGatewayAsync();
         await gateway.Http.PostUntilDoneAsync("key", "1", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);

@@ -29,7 +29,7 @@ public sealed class IntruderTests
     [SkippableFact]
     public async Task Only_the_key_opens_a_port_and_a_gateways_key_opens_little()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
         await cluster[1].Http.PostUntilDoneAsync("key", "1", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
 
@@ -61,7 +61,7 @@ public sealed class IntruderTests
 
         using IHost client = await ConnectAsync(
             cluster,
-            ClusterKey.TryParseGateway(ClusterKey.GatewayKey([TestCluster.Key], "intruder"), "")
+            ClusterKey.TryParseGateway(ClusterKey.GatewayKey([ProcessCluster.Key], "intruder"), "")
         );
         await AttackAsync(client.Services.GetRequiredService<IClusterClient>(), cluster);
         await cluster[2].Http.PostUntilDoneAsync("key", "2", cluster.Tails);
@@ -71,7 +71,7 @@ public sealed class IntruderTests
     [SkippableFact]
     public async Task Nodes_with_another_key_or_none_do_not_join_and_both_sides_say_why()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 1 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 1 });
         foreach (
             (string name, string? key, string atCluster, string atIntruder) in new[]
             {
@@ -93,7 +93,7 @@ public sealed class IntruderTests
     [SkippableFact]
     public async Task A_process_in_the_middle_cannot_pass_on_the_handshake()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 1 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 1 });
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();
         using var stop = new CancellationTokenSource();
@@ -148,7 +148,7 @@ public sealed class IntruderTests
         }
     }
 
-    private static async Task AttackAsync(IClusterClient client, TestCluster cluster)
+    private static async Task AttackAsync(IClusterClient client, ProcessCluster cluster)
     {
         // What a gateway does.
         INodeGrain node = client.GetGrain<INodeGrain>(cluster[2].Name);
@@ -178,7 +178,7 @@ public sealed class IntruderTests
         Assert.Equal(view.Epoch, (await node.GetStatusAsync()).Masters!.View.Epoch);
     }
 
-    private static async Task<IHost> ConnectAsync(TestCluster cluster, PeerIdentity? identity)
+    private static async Task<IHost> ConnectAsync(ProcessCluster cluster, PeerIdentity? identity)
     {
         var guard = new ConnectionGuard(cluster.Id, TimeProvider.System, NullLogger<ConnectionGuard>.Instance);
         IHost host = Host.CreateDefaultBuilder()

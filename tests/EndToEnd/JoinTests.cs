@@ -13,7 +13,7 @@ public sealed class JoinTests
     public async Task Another_node_of_the_same_name_is_refused_as_long_as_the_first_one_answers()
     {
         using var elsewhere = new TempDirectory();
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
         SiloProcess first = cluster[2];
         await first.Http.PostUntilDoneAsync("key", "1", cluster.Tails);
 
@@ -39,7 +39,7 @@ public sealed class JoinTests
     public async Task A_copied_folder_is_refused_as_long_as_the_original_runs()
     {
         using var elsewhere = new TempDirectory();
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
         await cluster[1].Http.PostUntilDoneAsync("key", "1", cluster.Tails);
         cluster[2].Process.Terminate();
         Assert.Equal(0, await cluster[2].Process.WaitForExitAsync(Timeout));
@@ -72,7 +72,7 @@ public sealed class JoinTests
     public async Task A_node_that_once_ran_with_its_clock_in_the_future_joins_again_with_the_right_one()
     {
         Skip.IfNot(FakeClock.Missing is null, FakeClock.Missing);
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
         await cluster[1].Http.PostUntilDoneAsync("key", "1", cluster.Tails);
         const int YearsInHours = 14 * 8766;
         SiloProcess future = cluster.Another("late", "127.1.2.9", prefix: FakeClock.OffByHours(YearsInHours));

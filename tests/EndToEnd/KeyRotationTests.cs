@@ -24,8 +24,8 @@ public sealed class KeyRotationTests : IDisposable
     [SkippableFact]
     public async Task A_running_cluster_begins_to_use_another_key_without_a_failed_request()
     {
-        SetKeys(TestCluster.Key);
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        SetKeys(ProcessCluster.Key);
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape
             {
                 Nodes = 3,
@@ -35,14 +35,14 @@ public sealed class KeyRotationTests : IDisposable
         );
 
         // Each step works with the one before, on nodes and gateways.
-        foreach (string keys in new[] { $"{TestCluster.Key},{NextKey}", $"{NextKey},{TestCluster.Key}", NextKey })
+        foreach (string keys in new[] { $"{ProcessCluster.Key},{NextKey}", $"{NextKey},{ProcessCluster.Key}", NextKey })
         {
             await RestartUnderLoadAsync(cluster, keys);
         }
     }
 
     // The gateway of a step is started after the nodes of the step before, and serves while the nodes restart.
-    private async Task RestartUnderLoadAsync(TestCluster cluster, string keys)
+    private async Task RestartUnderLoadAsync(ProcessCluster cluster, string keys)
     {
         string gatewayKey = ClusterKey.GatewayKey(keys.Split(','), "gateway");
         using GatewayProcess gateway = await cluster.StartGatewayAsync($"Security:ClusterKey={gatewayKey}");

@@ -13,7 +13,7 @@ public sealed class LateRestoreTests
     [SkippableFact, Trait("Category", "long")]
     public async Task A_restored_node_that_starts_late_does_not_take_over_a_live_cluster()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         SiloProcess restored = cluster[1];
         await StopAndRestoreAsync(cluster, restored);
         SiloProcess[] others = [.. cluster.Nodes.Where(node => node != restored)];
@@ -44,7 +44,7 @@ public sealed class LateRestoreTests
     [InlineData(false)]
     public async Task With_the_others_emptied_the_restored_node_is_the_source_whichever_starts_first(bool isFirst)
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         SiloProcess restored = cluster[2];
         await StopAndRestoreAsync(cluster, restored);
         SiloProcess[] others = [.. cluster.Nodes.Where(node => node != restored)];
@@ -68,7 +68,7 @@ public sealed class LateRestoreTests
     }
 
     // Writes a key after the backup, stops all nodes in an orderly way, and restores the backup on one.
-    private static async Task StopAndRestoreAsync(TestCluster cluster, SiloProcess restored)
+    private static async Task StopAndRestoreAsync(ProcessCluster cluster, SiloProcess restored)
     {
         await RestartTests.FillAsync(cluster, Keys);
         using var directory = new TempDirectory();

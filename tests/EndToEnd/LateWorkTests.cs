@@ -21,7 +21,7 @@ public sealed class LateWorkTests(ITestOutputHelper output)
     [Fact]
     public async Task A_node_that_was_paused_does_not_repeat_acknowledged_writes()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         SiloProcess paused = cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));
@@ -60,7 +60,7 @@ public sealed class LateWorkTests(ITestOutputHelper output)
     [InlineData(false)]
     public async Task Costly_transactions_of_clients_that_have_gone_cause_no_failover(bool isAtPrimary)
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={_port}"] }
         );
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);

@@ -15,7 +15,7 @@ public sealed class MasterConnectionTests
     {
         Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
         using Lan lan = Lan.Create(3);
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Lan = lan });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3, Lan = lan });
         await cluster[1].Http.PostUntilDoneAsync("key", "first", cluster.Tails);
         var opened = new Dictionary<string, int>(); // connections so far, by both ends
         for (int round = 0; round < 3; round++)

@@ -15,7 +15,7 @@ public sealed class MembershipLostTests
     [SkippableFact]
     public async Task The_silos_are_one_cluster_again_with_one_that_is_new_and_nothing_is_lost()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, HasSeparateVoter = true }
         );
         using GatewayProcess gateway = await cluster.StartGatewayAsync();

@@ -20,7 +20,7 @@ public sealed class MoveTests(ITestOutputHelper output)
     {
         Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
         using NetworkNamespace network = NetworkNamespace.Create();
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Network = network }
         );
         SiloProcess[] nodes = [.. cluster.Nodes];

@@ -13,7 +13,7 @@ public sealed class NodeLogTests
     [SkippableFact, Trait("Category", "nightly")]
     public async Task Killed_and_paused_nodes_are_reported_without_a_flood_from_Orleans()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         await cluster[1].Http.PutUntilDoneAsync("key", "1", cluster.Tails);
         SiloProcess faulty = cluster[3];
         faulty.Kill();

@@ -81,7 +81,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         using Lan lan = Lan.Create(4); // the fourth machine is for the gateway and Prometheus
         NetworkNamespace monitor = lan.Machines[3];
         IssueCertificate(days: 300);
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape
             {
                 Nodes = 3,
@@ -194,7 +194,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     }
 
     // Makes the requests that the dashboard counts.
-    private static async Task UseAsync(HttpApi[] servers, TestCluster cluster)
+    private static async Task UseAsync(HttpApi[] servers, ProcessCluster cluster)
     {
         foreach (HttpApi server in servers)
         {
@@ -205,7 +205,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     }
 
     // Prometheus still reaches the secondary.
-    private static async Task CutOffSecondaryAsync(Lan lan, TestCluster cluster)
+    private static async Task CutOffSecondaryAsync(Lan lan, ProcessCluster cluster)
     {
         SiloProcess secondary = cluster[
             (await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout)).Secondary!
@@ -222,7 +222,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     }
 
     // With the rules as they are shipped.
-    private async Task RestartAsync(TestCluster cluster, PrometheusServer prometheus, DateTimeOffset start)
+    private async Task RestartAsync(ProcessCluster cluster, PrometheusServer prometheus, DateTimeOffset start)
     {
         SiloProcess primary = cluster[(await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout)).Primary!];
         primary.Process.Terminate();
@@ -249,7 +249,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         await prometheus.ReloadAsync();
     }
 
-    private void CopyConfiguration(TestCluster cluster)
+    private void CopyConfiguration(ProcessCluster cluster)
     {
         string text = File.ReadAllText(Path.Combine(Files, "prometheus", "prometheus.yaml"));
         foreach (

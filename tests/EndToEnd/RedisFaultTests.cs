@@ -53,7 +53,7 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         IPAddress[] addresses = [.. Nodes, IPAddress.Loopback];
         int[] ports = Ports.Free(2, addresses);
         string[] settings = [$"Redis:Port={ports[0]}", $"Redis:CopiesPort={ports[1]}"];
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = settings }
         );
         using GatewayProcess gateway = await cluster.StartGatewayAsync(settings);
@@ -111,7 +111,7 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
     public async Task A_session_keeps_its_writes_and_a_lock_has_one_holder_while_primaries_are_killed()
     {
         int port = Ports.Free(1, Nodes)[0];
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={port}"] }
         );
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
@@ -135,7 +135,7 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
 
     // The fault lasts until the next primary has acknowledged writes. Returns when all clients write again.
     private async Task HarmPrimaryAsync(
-        TestCluster cluster,
+        ProcessCluster cluster,
         bool kills,
         Func<Predicate<IPAddress>, int, Task> waitForWrites
     )
@@ -168,7 +168,7 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
     }
 
     // Fails unless each client gets so many more acknowledgements.
-    private static Task WaitForWritesAsync(List<RedisLoadClient> clients, int writes, TestCluster cluster)
+    private static Task WaitForWritesAsync(List<RedisLoadClient> clients, int writes, ProcessCluster cluster)
     {
         clients.ForEach(static client => client.ReadOutput());
         int[] needed = [.. clients.Select(client => client.Acknowledged + writes)];

@@ -65,7 +65,7 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
             $"Data:CacheBytes={CacheMiB} MiB",
             $"Copies:MaxBytes={CacheMiB} MiB",
         ];
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 1, Settings = settings }
         );
         SiloProcess node = cluster[1];

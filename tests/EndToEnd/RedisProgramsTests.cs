@@ -232,7 +232,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
 
         private readonly TempDirectory _directory = new();
         private ChildProcess? _redis;
-        private TestCluster? _cluster;
+        private ProcessCluster? _cluster;
         private GatewayProcess? _gateway;
 
         internal static bool HasRedis => Programs.Find("redis-server") is not null;
@@ -243,7 +243,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         /// <summary>The run of npm that installs the packages beside the scripts while the cluster starts.</summary>
         internal Task<(int ExitCode, string Output)> NodePackages { get; private set; } = Task.FromResult((0, ""));
 
-        internal TestCluster Cluster => _cluster!;
+        internal ProcessCluster Cluster => _cluster!;
 
         internal IPEndPoint Redis { get; private set; } = null!;
 
@@ -278,7 +278,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
                 () => _redis.Tail()
             );
 
-            _cluster = await TestCluster.StartAsync(
+            _cluster = await ProcessCluster.StartAsync(
                 new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={ports[1]}"] }
             );
             Gateway = new IPEndPoint(IPAddress.Loopback, ports[2]);

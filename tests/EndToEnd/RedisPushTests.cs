@@ -20,7 +20,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
     private static readonly string[] Keys = [.. Enumerable.Range(0, 20).Select(static number => $"near:{number}")];
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(2); // of docs/redis.md
 
-    private TestCluster Cluster => servers.Cluster;
+    private ProcessCluster Cluster => servers.Cluster;
 
     private IPEndPoint[] Everywhere => [.. Cluster.Nodes.Select(At), servers.Gateway];
 

@@ -15,7 +15,7 @@ public sealed class RepairTests
     [SkippableFact]
     public async Task One_flipped_byte_on_each_master_loses_nothing()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = [Damage.SmallCache] }
         );
         await ForEachKeyAsync((key, i) => cluster[1].Http.PutUntilDoneAsync(key, ValueOf(i, "first"), cluster.Tails));
@@ -82,7 +82,7 @@ public sealed class RepairTests
         return $"{round}-{i}-{new string(text)}";
     }
 
-    private static async Task RestartAsync(TestCluster cluster, Action<SiloProcess> whileDown)
+    private static async Task RestartAsync(ProcessCluster cluster, Action<SiloProcess> whileDown)
     {
         foreach (SiloProcess node in cluster.Nodes)
         {

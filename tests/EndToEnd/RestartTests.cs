@@ -11,7 +11,7 @@ public sealed partial class RestartTests
     [SkippableFact, Trait("Category", "long")]
     public async Task Both_masters_killed_at_once_resume_from_their_disks()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         ClusterView view = await FillAsync(cluster, 50);
         SiloProcess third = cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));
 
@@ -62,7 +62,7 @@ public sealed partial class RestartTests
     [InlineData(true)]
     public async Task A_whole_cluster_stopped_and_started_again_serves_every_key(bool killed)
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         ClusterView view = await FillAsync(cluster, 50);
         foreach (SiloProcess node in cluster.Nodes)
         {
@@ -138,7 +138,7 @@ public sealed partial class RestartTests
     internal static IEnumerable<string> Keys(int count) => Enumerable.Range(0, count).Select(static i => $"key {i}");
 
     /// <summary>Posts keys at the first node and waits until two masters have them.</summary>
-    internal static async Task<ClusterView> FillAsync(TestCluster cluster, int count)
+    internal static async Task<ClusterView> FillAsync(ProcessCluster cluster, int count)
     {
         foreach (string key in Keys(count))
         {
@@ -148,7 +148,7 @@ public sealed partial class RestartTests
         return await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
     }
 
-    internal static async Task HoldsAsync(TestCluster cluster, SiloProcess node, IEnumerable<string> keys)
+    internal static async Task HoldsAsync(ProcessCluster cluster, SiloProcess node, IEnumerable<string> keys)
     {
         foreach (string key in keys)
         {

@@ -20,7 +20,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
     [SkippableFact, Trait("Category", "long")]
     public async Task No_request_through_the_gateway_fails()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         using GatewayProcess gateway = await cluster.StartGatewayAsync();
         await gateway.Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
@@ -54,7 +54,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
     public async Task Masters_in_maintenance_keep_their_roles_and_no_node_syncs_in_full()
     {
         int megabytes = LongRun.Number("DISTSTORE_RESTART_MEGABYTES", 64);
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         using GatewayProcess gateway = await cluster.StartGatewayAsync();
         await gateway.Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
@@ -114,7 +114,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         });
     }
 
-    private static async Task<long> SyncedAsync(TestCluster cluster, string kind)
+    private static async Task<long> SyncedAsync(ProcessCluster cluster, string kind)
     {
         long[] each = await Task.WhenAll(
             cluster.Nodes.Select(node =>
@@ -124,7 +124,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         return each.Sum();
     }
 
-    internal static async Task RestartAsync(TestCluster cluster, SiloProcess node, SteadyLoad load)
+    internal static async Task RestartAsync(ProcessCluster cluster, SiloProcess node, SteadyLoad load)
     {
         await load.WaitForProgressAsync();
         load.Record($"{node.Name} stops");

@@ -16,7 +16,7 @@ public sealed partial class SampleTests
     public async Task The_feature_flags_print_what_the_readme_shows()
     {
         Skip.IfNot(Programs.Find("curl") is not null, "curl is not installed");
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 1 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 1 });
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         using var directory = new TempDirectory();
         (string[] commands, string output) = Section("FeatureFlags");

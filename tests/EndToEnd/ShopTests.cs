@@ -25,7 +25,7 @@ public sealed partial class ShopTests(ITestOutputHelper output)
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
         int redisPort = Ports.Free(1, [IPAddress.Any])[0];
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={redisPort}"] }
         );
         await cluster[1].Http.PostUntilDoneAsync("shop/settings/Banner", "Free delivery", cluster.Tails);

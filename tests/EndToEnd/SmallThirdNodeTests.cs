@@ -12,7 +12,7 @@ public sealed class SmallThirdNodeTests
     [Fact]
     public async Task Either_master_can_be_killed_and_the_third_node_never_takes_its_place()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape
             {
                 Nodes = 3,

@@ -17,7 +17,7 @@ public sealed class StatsTests
     [SkippableFact, Trait("Category", "nightly")]
     public async Task A_hot_key_is_found_at_any_node_and_at_a_gateway()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 4 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 4 });
         using GatewayProcess gateway = await cluster.StartGatewayAsync("Node:Name=gate");
         for (int rank = 1; rank <= Keys; rank++)
         {
@@ -80,7 +80,7 @@ public sealed class StatsTests
         HttpApi server,
         string target,
         Func<JsonElement, bool> isGood,
-        TestCluster cluster
+        ProcessCluster cluster
     )
     {
         JsonDocument good = await Eventually.GetAsync<JsonDocument>(

@@ -11,7 +11,7 @@ public sealed class TraceTests
     public async Task A_put_and_a_cold_get_show_each_step_at_each_node()
     {
         await using var receiver = new TraceReceiver();
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape
             {
                 Nodes = 4,

@@ -43,7 +43,7 @@ public sealed class TransferTests(ITestOutputHelper output)
         int rounds = LongRun.Number("DISTSTORE_TRANSFER_ROUNDS", 3);
         int seed = LongRun.Number("DISTSTORE_TRANSFER_SEED", Random.Shared.Next(100_000));
         var random = new Random(seed);
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         using DiststoreClient client = ClientOf(cluster);
 
@@ -109,7 +109,7 @@ public sealed class TransferTests(ITestOutputHelper output)
         );
     }
 
-    private static DiststoreClient ClientOf(TestCluster cluster)
+    private static DiststoreClient ClientOf(ProcessCluster cluster)
     {
         var options = new DiststoreClientOptions { Timeout = CallTimeout, AttemptTimeout = TimeSpan.FromSeconds(5) };
         foreach (SiloProcess node in cluster.Nodes)
@@ -207,7 +207,7 @@ public sealed class TransferTests(ITestOutputHelper output)
         return (long.Parse(parts[0], CultureInfo.InvariantCulture), long.Parse(parts[1], CultureInfo.InvariantCulture));
     }
 
-    private async Task KillAndStartAgainAsync(TestCluster cluster, Random random, int seed, Task working)
+    private async Task KillAndStartAgainAsync(ProcessCluster cluster, Random random, int seed, Task working)
     {
         SiloProcess[] victims = [.. cluster.Nodes.OrderBy(_ => random.Next()).Take(random.Next(4) == 0 ? 2 : 1)];
         Array.ForEach(victims, static victim => victim.Kill());

@@ -9,7 +9,7 @@ public sealed class VerbTests
     [SkippableFact, Trait("Category", "nightly")]
     public async Task A_verb_does_the_same_wherever_it_is_asked_for()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         using GatewayProcess gateway = await cluster.StartGatewayAsync();

@@ -16,7 +16,7 @@ public sealed class VoterOutageTests
     [SkippableFact]
     public async Task Without_voters_the_pair_goes_on_and_afterwards_a_lost_master_is_replaced()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, HasSeparateVoter = true }
         );
         ClusterView before = await RestartTests.FillAsync(cluster, 20);

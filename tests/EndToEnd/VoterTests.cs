@@ -12,7 +12,7 @@ public sealed class VoterTests
     [SkippableFact, Trait("Category", "nightly")]
     public async Task Another_machine_takes_the_place_of_a_lost_one_by_one_command_and_no_write_fails()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         ClusterView view = await RestartTests.FillAsync(cluster, Keys);
         SiloProcess primary = cluster[view.Primary!];
         SiloProcess secondary = cluster[view.Secondary!];
@@ -51,7 +51,7 @@ public sealed class VoterTests
     [InlineData(3)]
     public async Task After_a_majority_of_the_voters_lost_their_disks_every_acknowledged_write_is_there(int count)
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         ClusterView before = await RestartTests.FillAsync(cluster, Keys);
         foreach (SiloProcess node in cluster.Nodes)
         {

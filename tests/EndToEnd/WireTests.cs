@@ -47,7 +47,7 @@ public sealed class WireTests
     [SkippableFact]
     public async Task Keys_and_errors_are_the_same_by_a_node_and_by_the_gateway()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
         using GatewayProcess gateway = await cluster.StartGatewayAsync();
         (HttpApi Writer, HttpApi Reader)[] ways = [(cluster[1].Http, gateway.Http), (gateway.Http, cluster[2].Http)];
         foreach ((HttpApi writer, HttpApi reader) in ways)
@@ -58,7 +58,7 @@ public sealed class WireTests
         }
     }
 
-    private static async Task EveryTargetIsAKeyOfItsOwnAsync(HttpApi writer, HttpApi reader, TestCluster cluster)
+    private static async Task EveryTargetIsAKeyOfItsOwnAsync(HttpApi writer, HttpApi reader, ProcessCluster cluster)
     {
         foreach (string target in Targets)
         {

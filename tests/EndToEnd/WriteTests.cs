@@ -19,7 +19,7 @@ public sealed class WriteTests
     [Fact]
     public async Task Many_writers_at_once_do_not_hold_each_other_up()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         await TimeAsync(cluster, "warm-up", Writers);
@@ -40,7 +40,7 @@ public sealed class WriteTests
         Assert.True(isFast, string.Join('\n', rounds));
     }
 
-    private static async Task<TimeSpan> TimeAsync(TestCluster cluster, string prefix, int writers)
+    private static async Task<TimeSpan> TimeAsync(ProcessCluster cluster, string prefix, int writers)
     {
         long start = Stopwatch.GetTimestamp();
         await Parallel.ForEachAsync(

@@ -25,7 +25,7 @@ public sealed class CasStormTests(ITestOutputHelper output)
     [SkippableFact]
     public async Task A_CAS_storm_across_failovers_has_one_winner_per_version()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         await cluster[1].Http.PutUntilDoneAsync(Key, "the first", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
 
@@ -97,7 +97,7 @@ public sealed class CasStormTests(ITestOutputHelper output)
         }
     }
 
-    private Task WaitForWinsAsync(Task storm, TestCluster cluster)
+    private Task WaitForWinsAsync(Task storm, ProcessCluster cluster)
     {
         int goal = Volatile.Read(ref _won) + WinsBetween;
         return Eventually.TrueAsync(

@@ -20,9 +20,9 @@ public sealed class CutLinkTests(ITestOutputHelper output)
     [SkippableFact]
     public async Task A_primary_cut_off_from_its_peer_and_the_registry_acknowledges_nothing_and_shows_nothing_beyond_the_bound()
     {
-        (Lan lan, TestCluster cluster) = await StartAsync();
+        (Lan lan, ProcessCluster cluster) = await StartAsync();
         using Lan network = lan;
-        await using TestCluster nodes = cluster;
+        await using ProcessCluster nodes = cluster;
         (ClusterView before, _) = await cluster.MakeMastersApartFromRegistryAsync();
         SiloProcess cut = cluster[before.Primary!];
         SiloProcess other = cluster[before.Secondary!];
@@ -68,9 +68,9 @@ public sealed class CutLinkTests(ITestOutputHelper output)
     [SkippableFact]
     public async Task Only_the_link_between_the_masters_is_cut_the_primary_drops_its_peer_and_a_learner_joins()
     {
-        (Lan lan, TestCluster cluster) = await StartAsync();
+        (Lan lan, ProcessCluster cluster) = await StartAsync();
         using Lan network = lan;
-        await using TestCluster nodes = cluster;
+        await using ProcessCluster nodes = cluster;
 
         // The registry runs on the third machine, so it is on neither side of the cut.
         (ClusterView before, SiloProcess third) = await cluster.MakeMastersApartFromRegistryAsync();
@@ -117,9 +117,9 @@ public sealed class CutLinkTests(ITestOutputHelper output)
     [InlineData("secondary", "third")]
     public async Task A_link_that_stays_cut_causes_no_loop_of_views(string one, string other)
     {
-        (Lan lan, TestCluster cluster) = await StartAsync();
+        (Lan lan, ProcessCluster cluster) = await StartAsync();
         using Lan network = lan;
-        await using TestCluster nodes = cluster;
+        await using ProcessCluster nodes = cluster;
         await cluster[1].Http.PutUntilDoneAsync("key", "0", cluster.Tails);
         (ClusterView before, SiloProcess third) = await cluster.WaitForRegistryOnThirdNodeAsync();
         var byRole = new Dictionary<string, SiloProcess>
@@ -142,7 +142,7 @@ public sealed class CutLinkTests(ITestOutputHelper output)
         output.WriteLine($"{before} -> {after}");
     }
 
-    private static async Task WriteForAsync(SiloProcess node, TimeSpan time, TestCluster cluster)
+    private static async Task WriteForAsync(SiloProcess node, TimeSpan time, ProcessCluster cluster)
     {
         using var stop = new CancellationTokenSource(time);
         await NumberedKey.EachAsync(
@@ -152,13 +152,13 @@ public sealed class CutLinkTests(ITestOutputHelper output)
         );
     }
 
-    private static async Task<(Lan Lan, TestCluster Cluster)> StartAsync()
+    private static async Task<(Lan Lan, ProcessCluster Cluster)> StartAsync()
     {
         Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
         Lan lan = Lan.Create(3);
         try
         {
-            return (lan, await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Lan = lan }));
+            return (lan, await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3, Lan = lan }));
         }
         catch
         {
@@ -167,11 +167,11 @@ public sealed class CutLinkTests(ITestOutputHelper output)
         }
     }
 
-    private static void CheckRefused(Answer answer, TestCluster cluster) =>
+    private static void CheckRefused(Answer answer, ProcessCluster cluster) =>
         Assert.True(answer.Status == 503, $"{answer}\n{cluster.Tails()}");
 
     // The primary was last confirmed before the cut. From then on it may serve bounded reads for as long as the bound.
-    private static async Task<int> CheckBoundedReadsAsync(SiloProcess cut, Stopwatch sinceCut, TestCluster cluster)
+    private static async Task<int> CheckBoundedReadsAsync(SiloProcess cut, Stopwatch sinceCut, ProcessCluster cluster)
     {
         int shown = 0;
         while (sinceCut.Elapsed is var elapsed && elapsed <= Bound)
@@ -195,7 +195,7 @@ public sealed class CutLinkTests(ITestOutputHelper output)
         > await Metrics.SumAsync(node.Http, "diststore_sequence_applied");
 
     // Returns the value of a strong read, or null if the key is not found.
-    private static async Task<string?> ReadValueAsync(SiloProcess node, string key, TestCluster cluster)
+    private static async Task<string?> ReadValueAsync(SiloProcess node, string key, ProcessCluster cluster)
     {
         Answer? last = null;
         await Eventually.TrueAsync(

@@ -65,12 +65,12 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
     {
         private readonly TempDirectory _saved = new();
         private readonly KnownKeys _savedKeys = new();
-        private TestCluster _cluster = null!;
+        private ProcessCluster _cluster = null!;
         private string[] _masters = [];
 
         public async Task InitializeAsync()
         {
-            _cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+            _cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
             await FillAsync();
         }
 

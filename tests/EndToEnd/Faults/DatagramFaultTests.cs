@@ -25,7 +25,7 @@ public sealed class DatagramFaultTests(ITestOutputHelper output)
         using DatagramNoise noise = await DatagramNoise.OpenAsync(network);
         using var stop = new CancellationTokenSource();
         Task sending = noise.RunAsync(stop.Token);
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 4, Network = network }
         );
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);

@@ -14,7 +14,7 @@ public sealed class FailingDiskTests
     public async Task A_primary_whose_disk_is_full_gives_up_its_role_and_never_acknowledges()
     {
         using SmallDisk disk = SmallDisk.Mount("64m");
-        await using TestCluster cluster = await StartAsync(2, disk);
+        await using ProcessCluster cluster = await StartAsync(2, disk);
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         Assert.Equal("node-01", before.Primary);
@@ -34,7 +34,7 @@ public sealed class FailingDiskTests
     public async Task The_last_master_whose_disk_is_full_refuses_writes_and_serves_reads()
     {
         using SmallDisk disk = SmallDisk.Mount("64m");
-        await using TestCluster cluster = await StartAsync(1, disk);
+        await using ProcessCluster cluster = await StartAsync(1, disk);
         SiloProcess last = cluster[1];
         await last.Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         List<string> acknowledged = await FillAsync(
@@ -57,7 +57,7 @@ public sealed class FailingDiskTests
     public async Task A_primary_whose_fsync_fails_gives_up_its_role_never_acknowledges_and_is_back_once_its_disk_is_well()
     {
         Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
-        await using TestCluster cluster = await StartAsync(2, null);
+        await using ProcessCluster cluster = await StartAsync(2, null);
         await cluster[1].Http.PutUntilDoneAsync("key", "1", cluster.Tails);
         ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         SiloProcess failing = cluster[before.Primary!];
@@ -85,8 +85,8 @@ public sealed class FailingDiskTests
     }
 
     // Puts the first node's data on the small disk.
-    private static Task<TestCluster> StartAsync(int nodes, SmallDisk? disk) =>
-        TestCluster.StartAsync(
+    private static Task<ProcessCluster> StartAsync(int nodes, SmallDisk? disk) =>
+        ProcessCluster.StartAsync(
             new ClusterShape
             {
                 Nodes = nodes,
@@ -101,7 +101,7 @@ public sealed class FailingDiskTests
             }
         );
 
-    private static async Task<List<string>> FillAsync(SiloProcess node, Func<Task<bool>> isFull, TestCluster cluster)
+    private static async Task<List<string>> FillAsync(SiloProcess node, Func<Task<bool>> isFull, ProcessCluster cluster)
     {
         var acknowledged = new List<string>();
         for (int i = 0; !await isFull(); i++)
@@ -119,7 +119,7 @@ public sealed class FailingDiskTests
         return acknowledged;
     }
 
-    private static async Task HoldsAsync(SiloProcess node, List<string> keys, TestCluster cluster)
+    private static async Task HoldsAsync(SiloProcess node, List<string> keys, ProcessCluster cluster)
     {
         foreach (string key in keys)
         {

@@ -19,7 +19,7 @@ public sealed class PausedPrimaryTests(ITestOutputHelper output)
         var pause = TimeSpan.FromSeconds(LongRun.Number("DISTSTORE_PAUSE_SECONDS", 10));
 
         // With two nodes, the paused one must return as a learner: no other node can replace it.
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
         await cluster[1].Http.PutUntilDoneAsync("key", "old", cluster.Tails);
         ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         SiloProcess paused = cluster[before.Primary!];
@@ -85,11 +85,11 @@ public sealed class PausedPrimaryTests(ITestOutputHelper output)
         );
     }
 
-    private static void CheckNotOld(Answer? answer, TestCluster cluster) =>
+    private static void CheckNotOld(Answer? answer, ProcessCluster cluster) =>
         Assert.True(answer is null or { Status: 503 } or { Status: 200, Text: "new" }, $"{answer}\n{cluster.Tails()}");
 
     private static async Task CheckReadsUntilItRejoinsAsync(
-        TestCluster cluster,
+        ProcessCluster cluster,
         SiloProcess paused,
         SiloProcess other,
         int logged
@@ -122,7 +122,7 @@ public sealed class PausedPrimaryTests(ITestOutputHelper output)
     }
 
     // Each write to the paused node took effect once or never, on both masters alike. Acknowledged writes exist.
-    private static async Task CheckMastersAgreeAsync(TestCluster cluster, OwnKeysWriter[] writers, Answer?[] written)
+    private static async Task CheckMastersAgreeAsync(ProcessCluster cluster, OwnKeysWriter[] writers, Answer?[] written)
     {
         foreach (OwnKeysWriter writer in writers)
         {

@@ -30,7 +30,7 @@ public sealed class PowerCutTests(ITestOutputHelper output)
         LoopDisk[] disks = [first, second, third];
         string bootId = directory["boot_id"];
         await DrawBootIdAsync(bootId);
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape
             {
                 Nodes = disks.Length,
@@ -76,7 +76,7 @@ public sealed class PowerCutTests(ITestOutputHelper output)
 
     // Ends with all nodes killed, and their disks mounted again.
     private static async Task CutPowerUnderLoadAsync(
-        TestCluster cluster,
+        ProcessCluster cluster,
         LoopDisk[] disks,
         OwnKeysWriter[] writers,
         string canary

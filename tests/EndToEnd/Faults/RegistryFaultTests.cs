@@ -12,7 +12,7 @@ public sealed class RegistryFaultTests
     [SkippableFact]
     public async Task The_registry_leaves_a_node_that_becomes_the_secondary_and_so_can_drop_it_when_it_pauses()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         (ClusterView first, SiloProcess secondary) = await cluster.MakeMastersApartFromRegistryAsync();
         SiloProcess primary = cluster[first.Primary!];
         Answer answer = await primary.Http.SendAsync(HttpMethod.Post, $"/v1/cluster/step-down?node={first.Secondary}");
@@ -32,7 +32,7 @@ public sealed class RegistryFaultTests
     [SkippableFact]
     public async Task The_registrys_silo_is_killed_the_pair_goes_on_and_the_registry_comes_back_elsewhere_with_its_view()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         (ClusterView before, SiloProcess third) = await cluster.MakeMastersApartFromRegistryAsync();
         SiloProcess primary = cluster[before.Primary!];
         SiloProcess secondary = cluster[before.Secondary!];

@@ -27,7 +27,7 @@ public sealed class RelayTests
             Lan = lan,
             Settings = Settings,
         };
-        await using TestCluster cluster = await TestCluster.StartAsync(shape);
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(shape);
         (ClusterView before, SiloProcess registry) = await cluster.MakeMastersApartFromRegistryAsync();
         SiloProcess primary = cluster[before.Primary!];
         SiloProcess cut = cluster.Nodes.Single(node => node != registry && !before.Masters.Contains(node.Name));
@@ -81,7 +81,7 @@ public sealed class RelayTests
     }
 
     // A gateway uses its nodes in turn, so a few writes would succeed by chance.
-    private static Task WaitForWritesAsync(HttpApi http, TestCluster cluster) =>
+    private static Task WaitForWritesAsync(HttpApi http, ProcessCluster cluster) =>
         Eventually.TrueAsync(
             async () =>
             {

@@ -18,7 +18,7 @@ public sealed class RemovedLogTests
     [InlineData(true)]
     public async Task A_master_without_an_older_log_never_serves_or_passes_on_an_earlier_value(bool whileRunning)
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         var keys = new KnownKeys();
         await keys.WriteAsync(cluster[1].Http, KnownKeys.Numbered("key", 0, Keys), "first", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);

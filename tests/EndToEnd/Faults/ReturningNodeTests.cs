@@ -17,7 +17,7 @@ public sealed class ReturningNodeTests
     [SkippableFact]
     public async Task An_old_copy_holder_returns_and_no_deleted_key_comes_back()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 4 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 4 });
         ClusterView view = await RestartTests.FillAsync(cluster, Keys);
         SiloProcess[] copies = [.. cluster.Nodes.Where(node => !view.Masters.Contains(node.Name))];
         SiloProcess away = copies[0];
@@ -55,7 +55,7 @@ public sealed class ReturningNodeTests
     [SkippableFact]
     public async Task An_old_master_returns_and_no_deleted_key_comes_back()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 2, Settings = ShortRetention }
         );
         ClusterView view = await RestartTests.FillAsync(cluster, Keys);
@@ -75,7 +75,7 @@ public sealed class ReturningNodeTests
     }
 
     // A response of 410 shows that the tombstones are purged.
-    private static async Task DeleteAndPurgeAsync(TestCluster cluster, SiloProcess primary)
+    private static async Task DeleteAndPurgeAsync(ProcessCluster cluster, SiloProcess primary)
     {
         await primary.Http.PutUntilDoneAsync("stays", "1", cluster.Tails);
         string since = (await ChangeFollower.ListAsync(primary.Http, "before the deletes")).Id;
@@ -96,7 +96,7 @@ public sealed class ReturningNodeTests
 
     // Reads each key at each node until the condition holds. 404 and 503 are allowed, a value is not.
     private static async Task CheckStayDeletedAsync(
-        TestCluster cluster,
+        ProcessCluster cluster,
         IEnumerable<SiloProcess> nodes,
         Func<Task<bool>> condition
     )

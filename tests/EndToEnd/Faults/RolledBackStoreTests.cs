@@ -46,7 +46,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
 
     private async Task RunRoundsAsync(int nodes)
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = nodes });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = nodes });
         var keys = new KnownKeys();
         int rounds = LongRun.Number("DISTSTORE_ROLLBACK_ROUNDS", nodes == 3 ? 2 : 1);
         for (int round = 0; round < rounds; round++)
@@ -68,7 +68,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
     }
 
     private static async Task<string> RunAsync(
-        TestCluster cluster,
+        ProcessCluster cluster,
         KnownKeys keys,
         int round,
         bool withVoter,
@@ -125,7 +125,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
 
     // Copies the folder of a running secondary. Afterwards both masters are in sync again.
     private static async Task<(SiloProcess Primary, SiloProcess Secondary)> CopySecondaryAsync(
-        TestCluster cluster,
+        ProcessCluster cluster,
         string copy
     )
     {
@@ -163,7 +163,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
     // Waits until the nodes without the newer store have decided. If they must not elect, no node may return an old
     // value.
     private static async Task<Outcome> ObserveAsync(
-        TestCluster cluster,
+        ProcessCluster cluster,
         KnownKeys keys,
         SiloProcess newer,
         bool mayElect,
@@ -223,7 +223,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
     }
 
     // The node with the newer writes must have kept them, and must say so until an operator has removed them.
-    private static async Task CheckReportAsync(TestCluster cluster, SiloProcess newer)
+    private static async Task CheckReportAsync(ProcessCluster cluster, SiloProcess newer)
     {
         string kept = Path.Combine(cluster.DataOf(newer), "kept");
         await Eventually.TrueAsync(
@@ -263,7 +263,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
         await Eventually.TrueAsync(async () => await FindWarningAsync(cluster, newer), Deadline, cluster.Tails);
     }
 
-    private static async Task<string?> FindWarningAsync(TestCluster cluster, SiloProcess node)
+    private static async Task<string?> FindWarningAsync(ProcessCluster cluster, SiloProcess node)
     {
         Answer answer = await HttpApi.UntilKnownAsync(() => cluster[1].Http.FetchAsync("/v1/cluster"), cluster.Tails);
         return JsonDocument

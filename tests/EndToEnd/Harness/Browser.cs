@@ -4,7 +4,7 @@ namespace Diststore.EndToEnd.Tests.Harness;
 
 /// <summary>
 /// Headless Chromium, as Debian installs it. Names that end with <c>.test</c> are the first node of a
-/// <see cref="TestCluster"/>. No other name resolves, so pages reach only this machine.
+/// <see cref="ProcessCluster"/>. No other name resolves, so pages reach only this machine.
 /// </summary>
 internal sealed class Browser : IAsyncDisposable
 {

@@ -62,14 +62,14 @@ internal sealed class KnownKeys
     }
 
     /// <summary>Waits until <see cref="FindProblemAsync"/> finds none.</summary>
-    public Task WaitUntilCompleteAsync(TestCluster cluster, TimeSpan deadline) =>
+    public Task WaitUntilCompleteAsync(ProcessCluster cluster, TimeSpan deadline) =>
         Eventually.TrueAsync(() => FindProblemAsync(cluster), deadline, cluster.Tails);
 
     /// <summary>
     /// Returns <see langword="null"/> if all nodes run, two masters are in sync, and each node returns all keys. Fails
     /// if a node has ended or returns a wrong value.
     /// </summary>
-    public async Task<string?> FindProblemAsync(TestCluster cluster)
+    public async Task<string?> FindProblemAsync(ProcessCluster cluster)
     {
         string[] ended =
         [
@@ -87,7 +87,7 @@ internal sealed class KnownKeys
 
     /// <summary>Fails if a running node returns a wrong value. A node may refuse to answer.</summary>
     /// <returns>True if all nodes have answered.</returns>
-    public async Task<bool> CheckAsync(TestCluster cluster)
+    public async Task<bool> CheckAsync(ProcessCluster cluster)
     {
         bool isComplete = true;
         foreach (SiloProcess node in cluster.Running)

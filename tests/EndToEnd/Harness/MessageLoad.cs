@@ -62,7 +62,7 @@ internal sealed class MessageLoad : IDisposable
     /// <summary>
     /// Waits until each subscriber has received more messages than can be under way. Fails if a client has failed.
     /// </summary>
-    public async Task WaitForMessagesAsync(TestCluster cluster, IPAddress? except = null)
+    public async Task WaitForMessagesAsync(ProcessCluster cluster, IPAddress? except = null)
     {
         (Subscriber Subscriber, int Count)[] needed =
         [

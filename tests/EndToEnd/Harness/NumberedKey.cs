@@ -18,7 +18,7 @@ internal sealed class NumberedKey
     /// <summary>
     /// Writes the next number through a running node. A write with an unknown outcome does not count.
     /// </summary>
-    public async Task WriteAsync(TestCluster cluster)
+    public async Task WriteAsync(ProcessCluster cluster)
     {
         int number = (_writes.Count > 0 ? _writes[^1].Number : 0) + 1;
         using var value = new StringContent(number.ToString(CultureInfo.InvariantCulture));
@@ -31,7 +31,7 @@ internal sealed class NumberedKey
     }
 
     /// <summary>Writes until cancelled.</summary>
-    public Task WriteAsync(TestCluster cluster, CancellationToken stop, int perSecond = 10) =>
+    public Task WriteAsync(ProcessCluster cluster, CancellationToken stop, int perSecond = 10) =>
         EachAsync(perSecond, () => WriteAsync(cluster), stop);
 
     /// <summary>

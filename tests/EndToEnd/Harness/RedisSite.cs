@@ -70,7 +70,7 @@ internal sealed class RedisSite : IDisposable
     /// Waits for so many more turns at each selected node, and for another hold of the lock. Fails if a caller has
     /// failed.
     /// </summary>
-    public async Task WaitForWritesAsync(Predicate<IPAddress> nodes, int writes, TestCluster cluster)
+    public async Task WaitForWritesAsync(Predicate<IPAddress> nodes, int writes, ProcessCluster cluster)
     {
         (Instance Instance, int Turns)[] needed =
         [

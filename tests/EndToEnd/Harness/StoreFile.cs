@@ -90,7 +90,7 @@ internal sealed record StoreFile(string Name, Func<string, string?> Find)
     /// Makes the engine of a node begin another log. It still needs the earlier one for all rows but the local-only
     /// ones, which fill their buffer here.
     /// </summary>
-    public static async Task BeginLogAsync(TestCluster cluster, SiloProcess node)
+    public static async Task BeginLogAsync(ProcessCluster cluster, SiloProcess node)
     {
         string before = Logs(cluster.DataOf(node)).Last();
         string value = new('.', 1 << 20);

@@ -32,7 +32,7 @@ internal sealed record ClusterShape
     public Action<string>? Prepare { get; init; }
 
     /// <summary>The cluster key on the command line of every node, or <see langword="null"/> for none.</summary>
-    public string? Key { get; init; } = TestCluster.Key;
+    public string? Key { get; init; } = ProcessCluster.Key;
 
     /// <summary>More settings for every node, as <c>Section:Name=value</c> below <c>Diststore:</c>.</summary>
     public IReadOnlyList<string> Settings { get; init; } = [];
@@ -45,7 +45,7 @@ internal sealed record ClusterShape
 /// Nodes in their own processes at 127.1.2.1 and the following addresses. All have the same ports and the same
 /// multicast group. They are named node-01 and so on: elections prefer the lowest name in a tie.
 /// </summary>
-internal sealed class TestCluster : IAsyncDisposable
+internal sealed class ProcessCluster : IAsyncDisposable
 {
     /// <summary>The cluster key of all nodes.</summary>
     public const string Key = "the key of the cluster under test";
@@ -62,7 +62,7 @@ internal sealed class TestCluster : IAsyncDisposable
     private readonly List<SiloProcess> _others = [];
     private readonly SiloProcess[] _nodes;
 
-    private TestCluster(ClusterShape shape, string id, SeparateVoter? voter)
+    private ProcessCluster(ClusterShape shape, string id, SeparateVoter? voter)
     {
         (Id, _voter) = (id, voter);
         _network = NetworkOf(shape);
@@ -139,14 +139,14 @@ internal sealed class TestCluster : IAsyncDisposable
     public SiloProcess this[int number] => _nodes[number - 1];
 
     /// <summary>Starts all nodes and waits until each is ready and sees all others.</summary>
-    public static async Task<TestCluster> StartAsync(ClusterShape shape)
+    public static async Task<ProcessCluster> StartAsync(ClusterShape shape)
     {
         string id = $"test-{Guid.NewGuid():N}";
         SeparateVoter? voter =
             shape.HasSeparateVoter || shape.Nodes == 2
                 ? await SeparateVoter.StartAsync(NetworkOf(shape), id, shape.Key)
                 : null;
-        var cluster = new TestCluster(shape, id, voter);
+        var cluster = new ProcessCluster(shape, id, voter);
         try
         {
             shape.Prepare?.Invoke(Path.Combine(cluster._directory.Path, "data"));
