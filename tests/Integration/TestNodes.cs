@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Net;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -7,8 +8,9 @@ using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Grains;
 using Diststore.Grains.Hosting;
-using Diststore.Silo.Voters;
+using Diststore.Silo.Membership;
 using Diststore.Tests.Common;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -19,46 +21,39 @@ using Orleans.TestingHost;
 
 namespace Diststore.Integration.Tests;
 
-/// <summary>Silos in this process with real grains and nodes. Datagrams use an in-memory bus.</summary>
+/// <summary>
+/// An Orleans <see cref="TestCluster"/> whose silos are nodes. Grains, membership and connections are the real ones.
+/// The stores are in memory, and datagrams use an in-memory bus.
+/// </summary>
 internal sealed class TestNodes : IAsyncDisposable
 {
     private readonly DatagramBus _bus = new();
-    private readonly MetadataViewStorage _views = new(
-        new LoneVoter(NullLoggerFactory.Instance).Register,
-        TimeProvider.System
-    );
-    private readonly InProcessTestCluster _cluster;
+    private readonly LoneCluster _clustering = new(NullLoggerFactory.Instance);
+    private readonly NodeSettings _settings;
+    private readonly Action<ISiloBuilder>? _configure;
+    private readonly TestCluster _cluster;
 
     private TestNodes(short count, NodeSettings settings, Action<ISiloBuilder>? configure)
     {
-        var builder = new InProcessTestClusterBuilder(count);
-        builder.Options.UseRealEnvironmentStatistics = true;
-        builder.ConfigureSilo(
-            (options, silo) =>
-            {
-                string name = options.SiloName;
-                silo.Services.AddSingleton<IStore>(new MemoryStore(Guid.NewGuid(), TimeProvider.System));
-                silo.Services.AddSingleton<IDatagrams>(_bus.For(name));
-                silo.Services.AddSingleton<IRequestStats>(
-                    Requests.GetOrAdd(name, static name => new FakeRequests(name))
-                );
-                silo.Services.AddSingleton<IViewStorage>(_views);
-                silo.AddDiststoreGrains(settings with { Name = name }, maxValueBytes: 4 << 20);
-                silo.Services.AddHostedService(services => new BusNode(services.GetRequiredService<Node>(), _bus));
-                configure?.Invoke(silo);
-            }
-        );
-        builder.ConfigureClient(static client =>
-            client.Configure<ClientMessagingOptions>(static messaging =>
-                messaging.WaitForCancellationAcknowledgement = true
-            )
-        ); // as a gateway
+        _settings = settings;
+        _configure = configure;
+
+        var builder = new TestClusterBuilder(count) { CreateSiloAsync = CreateSiloAsync };
+        builder.Options.ServiceId = builder.Options.ClusterId;
+        builder.Options.ConfigureFileLogging = false;
+
+        // TestCluster would keep the membership in its first silo, and would use another grain directory than a node.
+        builder.Options.UseTestClusterMembership = false;
+        builder.Options.SiloBuilderConfiguratorTypes.Clear();
+        builder.AddClientBuilderConfigurator<ClientConfigurator>();
         _cluster = builder.Build();
     }
 
-    public IReadOnlyList<InProcessSiloHandle> Silos => _cluster.Silos;
+    public string ClusterId => _cluster.Options.ClusterId;
 
-    public IReadOnlyList<Node> Nodes => [.. _cluster.Silos.Select(NodeOf)];
+    public IReadOnlyList<InProcessSiloHandle> Silos => [.. _cluster.Silos.Cast<InProcessSiloHandle>()];
+
+    public IReadOnlyList<Node> Nodes => [.. Silos.Select(NodeOf)];
 
     public IGrainFactory Client => _cluster.Client;
 
@@ -84,7 +79,7 @@ internal sealed class TestNodes : IAsyncDisposable
         _cluster.TryGetGrainContext(grain, out IGrainContext? context) ? context : null;
 
     public IClusterStats MonitorOf(string name) =>
-        _cluster.Silos.Single(silo => silo.Name == name).SiloHost.Services.GetRequiredService<IClusterStats>();
+        Silos.Single(silo => silo.Name == name).SiloHost.Services.GetRequiredService<IClusterStats>();
 
     public Node Named(string name) => Nodes.Single(node => node.Name == name);
 
@@ -95,7 +90,7 @@ internal sealed class TestNodes : IAsyncDisposable
     }
 
     /// <summary>Starts another node.</summary>
-    public async Task<InProcessSiloHandle> AddAsync() => await _cluster.StartAdditionalSiloAsync();
+    public async Task<InProcessSiloHandle> AddAsync() => (InProcessSiloHandle)await _cluster.StartAdditionalSiloAsync();
 
     /// <summary>Stops a node in an orderly way.</summary>
     public Task StopAsync(string name) => _cluster.StopSiloAsync(_cluster.Silos.Single(silo => silo.Name == name));
@@ -114,6 +109,45 @@ internal sealed class TestNodes : IAsyncDisposable
     }
 
     public ValueTask DisposeAsync() => _cluster.DisposeAsync();
+
+    private async Task<SiloHandle> CreateSiloAsync(string defaultName, IConfiguration configuration)
+    {
+        // TestCluster's names are "Primary", "Secondary_1" and so on, which would be mistaken for roles.
+        string number = defaultName == "Primary" ? "0" : defaultName.Split('_')[1];
+        string name = $"node-{number}";
+        return await InProcessSiloHandle.CreateAsync(name, configuration, host =>
+            host.UseOrleans(silo => AddNode(silo, name))
+        );
+    }
+
+    private void AddNode(ISiloBuilder silo, string name)
+    {
+        silo.Configure<SiloOptions>(options => options.SiloName = name);
+        _clustering.Configure(silo);
+        silo.Services.AddSingleton<IStore>(new MemoryStore(Guid.NewGuid(), TimeProvider.System));
+        silo.Services.AddSingleton<IDatagrams>(_bus.For(name));
+        silo.Services.AddSingleton<IRequestStats>(Requests.GetOrAdd(name, static name => new FakeRequests(name)));
+        silo.AddDiststoreGrains(_settings with { Name = name }, maxValueBytes: 4 << 20);
+        silo.Services.AddHostedService(services => new BusNode(services.GetRequiredService<Node>(), _bus));
+        _configure?.Invoke(silo);
+    }
+
+    private sealed class ClientConfigurator : IClientBuilderConfigurator
+    {
+        public void Configure(IConfiguration configuration, IClientBuilder clientBuilder)
+        {
+            int firstPort = configuration.GetValue<int>(nameof(TestClusterOptions.BaseGatewayPort));
+            int count = configuration.GetValue<int>(nameof(TestClusterOptions.InitialSilosCount));
+            clientBuilder.UseStaticClustering([
+                .. Enumerable.Range(firstPort, count).Select(static port => new IPEndPoint(IPAddress.Loopback, port)),
+            ]);
+
+            // As a gateway does.
+            clientBuilder.Configure<ClientMessagingOptions>(static messaging =>
+                messaging.WaitForCancellationAcknowledgement = true
+            );
+        }
+    }
 
     private sealed class BusNode(Node node, DatagramBus bus) : IHostedService
     {

@@ -1,0 +1,81 @@
+using System.Diagnostics.Metrics;
+using Diststore.Contracts;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Nodes;
+using Diststore.Gateway.Settings;
+using Diststore.Server.Hosting;
+using Diststore.Server.Http;
+
+namespace Diststore.Gateway;
+
+/// <summary>Builds the host of a gateway: its HTTP API, its Redis ports and its connection to the cluster.</summary>
+internal static class GatewayHostFactory
+{
+    /// <summary>Builds the host. It connects to the cluster after its start, and returns 503 until then.</summary>
+    public static WebApplication Build(GatewaySettings settings, IConfiguration configuration, ConsoleLog log)
+    {
+        var options = new WebApplicationOptions { ApplicationName = "Diststore.Gateway" };
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(options);
+        builder.Configuration.AddConfiguration(configuration);
+        log.AddTo(builder.Logging);
+        builder.WebHost.UseKestrelCore();
+        builder.Services.AddDiststoreHttp(settings.ApplyTo);
+        AddCluster(builder.Services, settings);
+        settings.Listen(builder);
+        settings.ListenForRedis(builder, GetCluster);
+
+        WebApplication app = builder.Build();
+        AddGauges(app.Services, settings.Node.Name);
+        app.Use(ForwardOperatorToken);
+        app.UseDiststore();
+        return app;
+    }
+
+    private static void AddCluster(IServiceCollection services, GatewaySettings settings)
+    {
+        services.AddSingleton(settings);
+        services.AddSingleton(TimeProvider.System);
+        services.AddSingleton(GatewayCopies.Of(settings, TimeProvider.System));
+        settings.AddConnectionGuard(services);
+        services.AddSingleton<NodePool>();
+        services.AddSingleton<ClusterDiststore>();
+        services.AddSingleton<IDiststore>(GetCluster);
+        services.AddSingleton<INodeAccess>(GetCluster);
+        services.AddSingleton<IClusterEvents>(GetCluster);
+        services.AddSingleton<IClusterStats>(provider => new SharedStats(GetCluster(provider), TimeProvider.System));
+        services.AddHostedService<ClusterConnection>();
+        services.AddHostedService<OpenGatewayCheck>();
+    }
+
+    private static void AddGauges(IServiceProvider services, string name)
+    {
+        var meters = services.GetRequiredService<IMeterFactory>();
+        services.GetRequiredService<GatewayCopies>().Observe(meters);
+
+        ClusterDiststore cluster = GetCluster(services);
+        Meter meter = meters.CreateFor(name, GatewayCopies.MeterName);
+        meter.ObserveAvailability(NodeMeters.TagOf(name), () => cluster.Availability);
+    }
+
+    private static ClusterDiststore GetCluster(IServiceProvider services) =>
+        services.GetRequiredService<ClusterDiststore>();
+
+    // The nodes check the token of an administrative request again, so the gateway sends it with its calls.
+    private static Task ForwardOperatorToken(HttpContext context, RequestDelegate next)
+    {
+        HttpRequest request = context.Request;
+        bool isAdministrative =
+            HttpMethods.IsPost(request.Method)
+            && request.Path.StartsWithSegments("/v1/cluster", StringComparison.Ordinal);
+        return isAdministrative ? ServeWithTokenAsync(context, next) : next(context);
+    }
+
+    // The token is an async-local value. An async method removes it when it returns, so later requests do not get it.
+    private static async Task ServeWithTokenAsync(HttpContext context, RequestDelegate next)
+    {
+        OperatorToken.Attach(context.Request.Headers.Authorization);
+        await next(context);
+    }
+}

@@ -1,0 +1,79 @@
+using System.Security.Cryptography;
+using System.Text;
+using Diststore.Contracts;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Nodes;
+using Diststore.Tests.Common;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace Diststore.Integration.Tests;
+
+/// <summary>The parts of a write that must travel with the grain calls of a gateway.</summary>
+public sealed class ForwardedWriteTests
+{
+    [Fact]
+    public async Task The_cancellation_of_a_write_goes_from_a_gateway_through_a_node_to_the_primary()
+    {
+        var arrived = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using TestNodes nodes = await TestNodes.StartAsync(2, configure: silo => silo.AddIncomingGrainCallFilter(
+                async call =>
+                {
+                    if (call.MethodName == nameof(IPeer.WriteOnPrimaryAsync))
+                    {
+                        arrived.TrySetResult();
+                        await Eventually.TrueAsync(() => call.Request.GetCancellationToken().IsCancellationRequested);
+                    }
+
+                    await call.Invoke();
+                }
+            ));
+        await nodes.Nodes[0].WriteAsync(new Write("first", [1])); // makes it the primary
+        await nodes.TwoMastersAsync();
+        using var clientGone = new CancellationTokenSource();
+        INodeGrain other = nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[1].Name);
+        Task<WriteResult> write = other.WriteAsync(Transaction.Of(new Write("key", [1])), clientGone.Token);
+        await arrived.Task;
+
+        await clientGone.CancelAsync();
+
+        WriteResult result = await write;
+        Assert.Equal((WriteOutcome.Unavailable, RefusalText.Abandoned), (result.Outcome, result.Detail));
+        Assert.Equal(ReadOutcome.NotFound, (await nodes.Nodes[0].GetAsync("key")).Outcome);
+    }
+
+    [Fact]
+    public async Task The_lifetime_of_an_idempotency_key_reaches_the_primary_from_a_gateway_and_from_another_node()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync(2);
+        foreach (Node node in nodes.Nodes)
+        {
+            var token = new IdempotencyToken(
+                InternalKeys.IdempotencyRecord(SHA256.HashData(Encoding.UTF8.GetBytes(node.Name))),
+                new byte[32],
+                TimeSpan.FromSeconds(30)
+            );
+            INodeGrain grain = nodes.Client.GetGrain<INodeGrain>(node.Name); // gateways make the same call
+            Transaction write = Transaction.Of(new Write(node.Name, [1]), token);
+            write = write.WithPosition((await grain.WriteAsync(write)).Committed);
+            Assert.Equal(
+                (WriteOutcome.Created, false),
+                await grain.WriteAsync(write) is var first ? (first.Outcome, first.IsReplay) : default
+            );
+            Assert.Equal(
+                (WriteOutcome.Created, true),
+                await grain.WriteAsync(write) is var again ? (again.Outcome, again.IsReplay) : default
+            );
+        }
+
+        string primary = nodes.Nodes[0].KnownView!.Primary.Name;
+        StoreState state = nodes
+            .Silos.Single(silo => silo.Name == primary)
+            .SiloHost.Services.GetRequiredService<IStore>()
+            .State;
+        Assert.Equal((0L, 2L), (state.Idempotency.Count, state.ShortIdempotency.Count));
+    }
+}

@@ -1,0 +1,76 @@
+using System.Net;
+using Diststore.Gateway;
+using Diststore.Gateway.Settings;
+using Diststore.Server.Hosting;
+using Diststore.Tests.Common;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Integration.Tests;
+
+/// <summary>A response of the gateway.</summary>
+/// <param name="Status">The status code.</param>
+/// <param name="Body">The body as text.</param>
+internal sealed record Response(int Status, string Body);
+
+/// <summary>The real gateway in this process, connected to the silos of a test cluster, with an HTTP client.</summary>
+internal sealed class TestGateway : IAsyncDisposable
+{
+    private readonly ConsoleLog _log;
+    private readonly WebApplication _app;
+    private readonly HttpClient _http;
+
+    private TestGateway(IConfiguration configuration)
+    {
+        GatewaySettings settings = GatewaySettings.Read(configuration);
+        _log = new ConsoleLog(configuration, LogLevel.Warning);
+        _app = GatewayHostFactory.Build(settings, configuration, _log);
+        _http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{settings.Http.Port}") };
+    }
+
+    /// <summary>Starts a gateway, and waits until it knows all nodes.</summary>
+    public static async Task<TestGateway> StartAsync(TestNodes nodes)
+    {
+        var settings = new Dictionary<string, string?>
+        {
+            ["Diststore:Cluster:Id"] = nodes.ClusterId,
+            ["Diststore:Cluster:Join"] = string.Join(',', nodes.Silos.Select(silo => silo.GatewayAddress.Endpoint)),
+            ["Diststore:Http:Port"] = $"{Ports.Free(1, [IPAddress.Loopback])[0]}",
+        };
+        var gateway = new TestGateway(new ConfigurationBuilder().AddInMemoryCollection(settings).Build());
+        await gateway._app.StartAsync();
+        foreach (string node in nodes.Silos.Select(silo => silo.Name))
+        {
+            await Eventually.TrueAsync(async () => (await gateway.GetAsync($"/list?node={node}")).Status == 200);
+        }
+
+        return gateway;
+    }
+
+    public Task<Response> GetAsync(string target) => SendAsync(HttpMethod.Get, target);
+
+    public Task<Response> DeleteAsync(string target) => SendAsync(HttpMethod.Delete, target);
+
+    /// <summary>Posts a form with a key and a value, as <c>curl -d key=... -d value=...</c> does.</summary>
+    public async Task<Response> PostAsync(string target, string key, string value)
+    {
+        using var form = new FormUrlEncodedContent([new("key", key), new("value", value)]);
+        return await SendAsync(HttpMethod.Post, target, form);
+    }
+
+    public async Task<Response> SendAsync(HttpMethod method, string target, HttpContent? content = null)
+    {
+        using var request = new HttpRequestMessage(method, target) { Content = content };
+        using HttpResponseMessage response = await _http.SendAsync(request);
+        return new Response((int)response.StatusCode, await response.Content.ReadAsStringAsync());
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        _http.Dispose();
+        await _app.StopAsync();
+        await _app.DisposeAsync();
+        _log.Dispose();
+    }
+}
