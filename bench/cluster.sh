@@ -277,6 +277,6 @@ end_writing() {
   wait "${pid_of[load]}"
 }
 
-# median FILE: prints the median of the numbers. met VALUE RELATION BAR: prints "met" or "missed".
+# median FILE: prints the median of the numbers. met VALUE RELATION TARGET: prints "met" or "missed".
 median() { sort -g "$1" | awk '{ v[NR] = $1 } END { printf "%.10g\n", (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2 }'; }
-met() { awk -v value="$1" -v relation="$2" -v bar="$3" 'BEGIN { print ((relation == ">=" ? value >= bar : relation == "<=" ? value <= bar : value < bar) ? "met" : "missed") }'; }
+met() { awk -v value="$1" -v relation="$2" -v target="$3" 'BEGIN { print ((relation == ">=" ? value >= target : relation == "<=" ? value <= target : value < target) ? "met" : "missed") }'; }

@@ -170,21 +170,21 @@ if wants etcd; then
   rounds_of etcd "$rounds" lose_leader
 fi
 
-# row NAME FILE [MEDIAN MAX]: prints a row of the table, with the bars in milliseconds.
+# row NAME FILE [MEDIAN MAX]: prints a row of the table, with the targets in milliseconds.
 row() {
-  local median max bars=" | |"
+  local median max targets=" | |"
   [[ -e $work/$2 ]] || return 0
   median=$(median "$work/$2") max=$(sort -g "$work/$2" | tail -1)
   if (($# > 2)); then
-    bars="median under $3${4:+, maximum under $4} | $(met "$median" '<' "$3")${4:+, $(met "$max" '<' "$4")} |"
+    targets="median under $3${4:+, maximum under $4} | $(met "$median" '<' "$3")${4:+, $(met "$max" '<' "$4")} |"
   fi
-  echo "| $1 | $(wc -l <"$work/$2") | $median | $max | $bars"
+  echo "| $1 | $(wc -l <"$work/$2") | $median | $max | $targets"
 }
 echo
 echo "\`bench/failover.sh $*\`: milliseconds from the last acknowledgement before to the first one after, over 64 writers of 100-byte values," \
   "three silos, data on $disk, $(nproc) cores shared with the writers$(! wants etcd || etcd --version | awk '/^etcd/ { print "; etcd " $3 ", three members, JSON gateway" }')."
 echo
-echo "| lost under writes | rounds | median ms | maximum ms | bar | |"
+echo "| lost under writes | rounds | median ms | maximum ms | target | |"
 echo "| --- | --- | --- | --- | --- | --- |"
 row "primary, kill -9" killed 1000 3000
 row "primary, SIGSTOP" stopped 3000

@@ -53,7 +53,7 @@ sleep "$seconds"
 etcd=$(awk -v t=$(($(ticks_of "${pid_of[etcd-1]}" "${pid_of[etcd-2]}" "${pid_of[etcd-3]}") - before)) -v s="$seconds" -v hz="$hz" \
   'BEGIN { printf "%.2f", 100 * t / hz / s }')
 echo
-echo "| | seen | bar | |"
+echo "| | seen | target | |"
 echo "| --- | --- | --- | --- |"
 echo "| all nodes together, of one core | $share % | at most 8 % | $(met "$share" '<=' 8) |"
 echo "| three members of etcd, of one core | $etcd % | | |"

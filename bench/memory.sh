@@ -8,7 +8,7 @@ set -euo pipefail
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
 count=${1:-1000000} reads=${2:-200000}
-bytes=100 budget=64 other_budgets=(32 256) bar=500
+bytes=100 budget=64 other_budgets=(32 256) target=500
 export MALLOC_ARENA_MAX=2 # as in the container images
 disk=$(on_disk)
 need curl dotnet
@@ -72,6 +72,6 @@ echo "| keys | \`Data:CacheBytes\`, MiB | processes | after posting or opening |
 echo "| --- | --- | --- | --- | --- | --- |"
 cat "$work/rows"
 echo
-echo "| $count keys, $budget MiB | resident MiB at most | bar | |"
+echo "| $count keys, $budget MiB | resident MiB at most | target | |"
 echo "| --- | --- | --- | --- |"
-echo "| loaded, listed, read | $most | at most $bar | $(met "$most" '<=' $bar) |"
+echo "| loaded, listed, read | $most | at most $target | $(met "$most" '<=' $target) |"

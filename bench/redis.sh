@@ -57,7 +57,7 @@ for ((round = 0; round <= rounds; round++)); do
   ((round == 0)) || echo "${now%% *}" >>"$work/put"
 done
 
-# row TEXT CASE BASE BASE-TEXT [BAR]
+# row TEXT CASE BASE BASE-TEXT [TARGET]
 row() {
   local ratio
   paste "$work/$2" "$work/$3" | awk '{ printf "%.2f\n", $1 / $2 }' >"$work/ratio"
@@ -68,14 +68,14 @@ row() {
 echo
 echo "\`bench/redis.sh $rounds $seconds\`: medians, $connections connections, values of $bytes bytes, $(nproc) cores for all processes, $disk."
 echo
-echo "| case | commands/s | ratio | bar |"
+echo "| case | commands/s | ratio | target |"
 echo "| --- | --- | --- | --- |"
 for depth in 1 16; do
-  if ((depth == 1)); then with='' bars=(0.9 0.7 0.5 1.2); else with=', `-P 16`' bars=(0.9 0.8 0.7 4); fi
+  if ((depth == 1)); then with='' targets=(0.9 0.7 0.5 1.2); else with=', `-P 16`' targets=(0.9 0.8 0.7 4); fi
   row "Garnet's \`GET\`$with" garnet-$depth redis-$depth Redis
-  row "\`GET\` from copies$with" copies-$depth garnet-$depth Garnet "${bars[0]}"
-  row "newest \`GET\` at the primary$with" primary-$depth garnet-$depth Garnet "${bars[1]}"
-  row "newest \`GET\` at another node$with" other-$depth garnet-$depth Garnet "${bars[2]}"
-  row "\`SET\`$with" set-$depth put "HTTP's PUT" "${bars[3]}"
+  row "\`GET\` from copies$with" copies-$depth garnet-$depth Garnet "${targets[0]}"
+  row "newest \`GET\` at the primary$with" primary-$depth garnet-$depth Garnet "${targets[1]}"
+  row "newest \`GET\` at another node$with" other-$depth garnet-$depth Garnet "${targets[2]}"
+  row "\`SET\`$with" set-$depth put "HTTP's PUT" "${targets[3]}"
   row "\`SET\`$with" set-$depth synced-$depth 'Redis with `appendfsync always`'
 done

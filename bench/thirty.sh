@@ -78,7 +78,7 @@ read -r many many_answers < <(miss "$count" many-)
 ratio=$(awk -v a="$many" -v b="$few" 'BEGIN { printf "%.2f", a / b }')
 echo "\`bench/thirty.sh $keys $count\`: $keys misses one after the other, 100-byte values, all nodes on $(nproc) cores."
 echo
-echo "| | three nodes | $count nodes | bar | |"
+echo "| | three nodes | $count nodes | target | |"
 echo "| --- | --- | --- | --- | --- |"
 echo "| a miss on a key that all others hold, median µs | $few | $many ($ratio times) | at most 1.5 times | $(met "$ratio" '<=' 1.5) |"
 echo "| answers to it | $few_answers | $many_answers | at most 8 | $(met "$many_answers" '<=' 8) |"

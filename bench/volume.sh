@@ -27,7 +27,7 @@ if [[ ${1:-} != --phase ]]; then
   echo
   echo "\`bench/volume.sh${small:+ $small}\`: three silos and a gateway on $(nproc) cores shared with the load generator."
   echo
-  echo "| | seen | bar | |"
+  echo "| | seen | target | |"
   echo "| --- | --- | --- | --- |"
   cat "$rows"
   ! grep -q '| missed |$' "$rows"
@@ -48,12 +48,12 @@ window=30 warm_up=10 # seconds; window: of one measurement
 if [[ $small ]]; then divisor=10 window=5 warm_up=5; fi
 processes=(silo-1 silo-2 silo-3 gateway)
 
-# row TEXT SEEN RELATION BAR [UNIT]: adds a row to the table.
+# row TEXT SEEN RELATION TARGET [UNIT]: adds a row to the table.
 row() {
   local verdict
   verdict=$(met "$2" "$3" "$4")
   echo "| ($phase) $1 | $2 ${5:-} | $([[ $3 == '<=' ]] && echo 'at most' || echo 'at least') $4 ${5:-} | $verdict |" >>"$rows"
-  say "($phase) $1: $2 ${5:-}, bar $3 $4: $verdict"
+  say "($phase) $1: $2 ${5:-}, target $3 $4: $verdict"
 }
 
 epoch() { curl -fsS -m 10 "${nodes[0]}/v1/cluster" | grep -o '"epoch":[0-9]*' | head -1 | cut -d: -f2; }
@@ -127,10 +127,10 @@ until_done() {
 }
 # latency TEXT: the worst window of "meanwhile" may take four times the median of "without", or 250 ms.
 latency() {
-  local without bar
+  local without target
   without=$(cut -d' ' -f4 "$work/without" >"$work/without.p999"; median "$work/without.p999" | awk '{ printf "%.0f\n", $1 / 1000 }')
-  bar=$((4 * without > 250 ? 4 * without : 250))
-  row "$1: p99.9 of posts, worst of $(wc -l <"$work/meanwhile") windows of 5 s ($without ms without)" "$(worst "$work/meanwhile")" '<=' "$bar" ms
+  target=$((4 * without > 250 ? 4 * without : 250))
+  row "$1: p99.9 of posts, worst of $(wc -l <"$work/meanwhile") windows of 5 s ($without ms without)" "$(worst "$work/meanwhile")" '<=' "$target" ms
   row "$1: posts that failed" "$(awk '{ n += $5 } END { print n + 0 }' "$work/without" "$work/meanwhile")" '<=' 0
 }
 

@@ -5,7 +5,7 @@
 #   packaging/sbom.sh FOLDER VERSION FILE
 #
 # The tool reads what was restored for the three programs. It omits the .NET runtime, which is in the folder too, and the
-# libraries of the page.
+# libraries of the dashboard.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 folder=$1 version=$2 file=$3
@@ -23,8 +23,8 @@ runtimes() {
   done < <("$root/packaging/libraries.sh" "$folder")
 }
 
-# page_libraries: prints a component for each JavaScript library of the page.
-page_libraries() {
+# dashboard_libraries: prints a component for each JavaScript library of the dashboard.
+dashboard_libraries() {
   awk -F '"' '
     /^    "node_modules\// { name = substr($2, 14); is_tool = 0 }
     /^      "version":/ { version = $4 }
@@ -45,7 +45,7 @@ cat >"$work/template.xml" <<END
       <name>diststore</name>
       <version>$version</version>
       <licenses><license><id>MIT</id></license></licenses>
-      <components>$(runtimes)$(page_libraries)</components>
+      <components>$(runtimes)$(dashboard_libraries)</components>
     </component>
   </metadata>
 </bom>

@@ -37,7 +37,7 @@ orleans=$(sed -nE 's|.*"Microsoft.Orleans.Server" Version="([^"]+)".*|\1|p' "$fo
 jq -r '.. | .purl? // empty' "$materials" | sort -u >"$work/listed"
 unlisted=$(comm -23 "$work/installed" "$work/listed")
 [[ -s $work/installed && -z $unlisted ]] || fail "$materials lacks $unlisted"
-[[ $(grep -c '^pkg:npm/' "$work/listed") == 3 ]] || fail "$materials lacks the libraries of the page"
+[[ $(grep -c '^pkg:npm/' "$work/listed") == 3 ]] || fail "$materials lacks the libraries of the dashboard"
 
 sed -i 's/^Version: .*/&+next/' "$work/next/DEBIAN/control"
 DPKG_DEB_COMPRESSOR_TYPE=none dpkg-deb --root-owner-group -b "$work/next" "$work/next.deb" >/dev/null

@@ -59,7 +59,7 @@ tests:
               summary: 1 voters do not answer
               description: "Without a majority of the voters, no node can replace a master that fails. Runbook: docs/runbooks/alerts.md#diststorevotermissing"
 
-  - name: a store that is not whole and does not sync again
+  - name: a store that is not intact and does not sync again
     interval: 1m
     input_series:
       - series: diststore_store_differs{cluster="main", node="a"}
@@ -74,5 +74,5 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: main, node: a, severity: warning}
             exp_annotations:
-              summary: "The data of a is not whole, or differs from the primary's"
+              summary: "The data of a is not intact, or differs from the primary's"
               description: "Reads and new backups may lack entries or have wrong ones. Runbook: docs/runbooks/alerts.md#diststorestorediffers"

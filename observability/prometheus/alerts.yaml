@@ -71,7 +71,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The data of {{ $labels.node }} is not whole, or differs from the primary's"
+          summary: "The data of {{ $labels.node }} is not intact, or differs from the primary's"
           description: "Reads and new backups may lack entries or have wrong ones. Runbook: docs/runbooks/alerts.md#diststorestorediffers"
 
       - alert: DiststoreBackupTooOld

@@ -162,20 +162,34 @@ internal static class AccessMatrix
                 );
                 (int status, string headers, string body) = await VerbScenarios.SendAsync(step, key, address, port);
                 int refusal = RefusalOf(token, row, isOutside: row.NamesKey && key != Inside);
-                string? problem =
-                    (refusal != 0 ? status != refusal : status is 401 or 403 or 500 or 503)
-                        ? $"status {status} instead of {refusal}"
-                    : token.HasPrefix && body.Contains(Secret, StringComparison.Ordinal)
-                        ? "the response shows another key"
-                    : token.HasPrefix && refusal == 0 && !body.Contains(row.Shows, StringComparison.Ordinal)
-                        ? $"the response lacks {row.Shows}"
-                    : refusal != 0 && await ReadAsync(address, port) != before ? "the refused request changed something"
-                    : check?.Invoke(
+                bool hasWrongStatus = refusal != 0 ? status != refusal : status is 401 or 403 or 500 or 503;
+                string? problem;
+                if (hasWrongStatus)
+                {
+                    problem = $"status {status} instead of {refusal}";
+                }
+                else if (token.HasPrefix && body.Contains(Secret, StringComparison.Ordinal))
+                {
+                    problem = "the response shows another key";
+                }
+                else if (token.HasPrefix && refusal == 0 && !body.Contains(row.Shows, StringComparison.Ordinal))
+                {
+                    problem = $"the response lacks {row.Shows}";
+                }
+                else if (refusal != 0 && await ReadAsync(address, port) != before)
+                {
+                    problem = "the refused request changed something";
+                }
+                else
+                {
+                    problem = check?.Invoke(
                         $"{row.Route.Split(' ')[0]} {row.Target.Replace("{k}", key, StringComparison.Ordinal)}",
                         status,
                         headers,
                         body
                     );
+                }
+
                 if (problem is not null)
                 {
                     return $"{row.Route} {row.Target} {row.Body} for {key} with {token}: {problem}\n{headers}\n\n{body}";
@@ -199,12 +213,19 @@ internal static class AccessMatrix
     private static int RefusalOf(AccessToken token, AccessCase row, bool isOutside)
     {
         string[] roles = ["read", "write", "admin"];
-        return row.Role is null ? 0
-            : token.Role is null ? 401
-            : Array.IndexOf(roles, token.Role) < Array.IndexOf(roles, row.Role)
-            || (token.HasPrefix && (isOutside || !row.TakesPrefixes))
-                ? 403
-            : 0;
+        if (row.Role is null)
+        {
+            return 0;
+        }
+
+        if (token.Role is null)
+        {
+            return 401;
+        }
+
+        bool lacksRole = Array.IndexOf(roles, token.Role) < Array.IndexOf(roles, row.Role);
+        bool isBarredByPrefix = token.HasPrefix && (isOutside || !row.TakesPrefixes);
+        return lacksRole || isBarredByPrefix ? 403 : 0;
     }
 
     // Stores one key inside of the prefix and two outside. Returns the state.

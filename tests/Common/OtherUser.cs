@@ -7,10 +7,20 @@ namespace Diststore.Tests.Common;
 internal static class OtherUser
 {
     /// <summary>The reason why such a test cannot run here, or <see langword="null"/>.</summary>
-    public static string? Missing { get; } =
-        !Environment.IsPrivilegedProcess ? "only root has rights to lay aside, and can give files away"
-        : !IsOpen(AppContext.BaseDirectory) ? $"other users cannot read this program in {AppContext.BaseDirectory}"
-        : null;
+    public static string? Missing
+    {
+        get
+        {
+            if (!Environment.IsPrivilegedProcess)
+            {
+                return "only root has rights to lay aside, and can give files away";
+            }
+
+            return IsOpen(AppContext.BaseDirectory)
+                ? null
+                : $"other users cannot read this program in {AppContext.BaseDirectory}";
+        }
+    }
 
     private static bool IsOpen(string? folder) =>
         folder is null

@@ -366,18 +366,36 @@ internal static class VerbScenarios
         foreach (VerbStep step in Table[name])
         {
             (int status, string headers, string body) = await send(step, key);
-            string? problem =
-                status != step.Status ? $"status {status}"
-                : step.Says is ['=', ..] && body != step.Says[1..] ? "another body"
-                : step.Says is not (null or ['=', ..])
+            string? problem;
+            if (status != step.Status)
+            {
+                problem = $"status {status}";
+            }
+            else if (step.Says is ['=', ..] && body != step.Says[1..])
+            {
+                problem = "another body";
+            }
+            else if (
+                step.Says is not (null or ['=', ..])
                 && !body.Contains(step.Says, StringComparison.Ordinal)
                 && !headers.Contains(step.Says, StringComparison.Ordinal)
-                    ? $"it does not say {step.Says}"
-                : step.Has is not null && !headers.Contains(step.Has, StringComparison.OrdinalIgnoreCase)
-                    ? $"no {step.Has}"
-                : step.Lacks is not null && headers.Contains(step.Lacks, StringComparison.OrdinalIgnoreCase)
-                    ? $"it has {step.Lacks}"
-                : check?.Invoke(step.Request, status, headers, body);
+            )
+            {
+                problem = $"it does not say {step.Says}";
+            }
+            else if (step.Has is not null && !headers.Contains(step.Has, StringComparison.OrdinalIgnoreCase))
+            {
+                problem = $"no {step.Has}";
+            }
+            else if (step.Lacks is not null && headers.Contains(step.Lacks, StringComparison.OrdinalIgnoreCase))
+            {
+                problem = $"it has {step.Lacks}";
+            }
+            else
+            {
+                problem = check?.Invoke(step.Request, status, headers, body);
+            }
+
             if (problem is not null)
             {
                 return $"{step.Request} {step.Headers} {step.Body}: {problem}\n{headers}\n\n{body}";

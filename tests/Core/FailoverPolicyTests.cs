@@ -822,10 +822,12 @@ public sealed class FailoverPolicyTests
     private static string Text(ViewChange change, string? expected)
     {
         MasterView next = change.Next;
-        string other =
-            next.Other is null ? ""
-            : next.OtherInSync ? $" + {next.Other.Name}"
-            : $", learner {next.Other.Name}";
+        string other = next switch
+        {
+            { Other: null } => "",
+            { OtherInSync: true } => $" + {next.Other.Name}",
+            _ => $", learner {next.Other.Name}",
+        };
         string text =
             $"{next.Epoch} {next.Primary.Name}{other}{(next.IsContested ? ", contested" : "")}{(next.Reservation is null ? "" : ", a place kept")}"
             + $"{(next.History == Fresh ? " of another history" : "")}: {change.Reason}";

@@ -57,9 +57,12 @@ public sealed class GatewayFailoverTests
                 {
                     Answer answer = await http.GetAsync(key);
                     Assert.True(answer.Status is 200 or 503, $"acknowledged {key}: {answer}\n{cluster.Tails()}");
-                    return answer.Status == 503 ? $"{key}: {answer}"
-                        : answer.Text == value ? null
-                        : $"{key} is {answer.Text}";
+                    if (answer.Status == 503)
+                    {
+                        return $"{key}: {answer}";
+                    }
+
+                    return answer.Text == value ? null : $"{key} is {answer.Text}";
                 },
                 Eventually.Timeout,
                 cluster.Tails

@@ -51,24 +51,30 @@ internal static class JsonTargets
         var written = new Client.DiststoreTransaction();
         foreach ((string key, Condition condition, byte[]? value) in transaction.Conditions)
         {
-            _ =
-                value is not null ? written.IfValue(key, value)
-                : condition == Condition.Exists ? written.IfExists(key)
-                : condition == Condition.Absent ? written.IfAbsent(key)
-                : written.IfVersion(key, Client.EntryVersion.Parse($"{condition.IfMatch!.Versions.Single()}"));
+            _ = condition switch
+            {
+                _ when value is not null => written.IfValue(key, value),
+                _ when condition == Condition.Exists => written.IfExists(key),
+                _ when condition == Condition.Absent => written.IfAbsent(key),
+                _ => written.IfVersion(key, Client.EntryVersion.Parse($"{condition.IfMatch!.Versions.Single()}")),
+            };
         }
 
         foreach (Write write in transaction.Operations)
         {
-            Client.Expiry expiry =
-                write.TimeToLive is { } timeToLive ? Client.Expiry.After(timeToLive)
-                : write.ExpiresAt is { } at ? Client.Expiry.At(at)
-                : Client.Expiry.Never;
-            _ =
-                write.Kind == WriteKind.Touch ? written.Touch(write.Key, expiry)
-                : write.Kind == WriteKind.Add ? written.Increment(write.Key, write.Increment, write.TimeToLive)
-                : write.Value is null ? written.Delete(write.Key)
-                : written.Put(write.Key, write.Value, write.ContentType, expiry);
+            Client.Expiry expiry = write switch
+            {
+                { TimeToLive: { } timeToLive } => Client.Expiry.After(timeToLive),
+                { ExpiresAt: { } at } => Client.Expiry.At(at),
+                _ => Client.Expiry.Never,
+            };
+            _ = write switch
+            {
+                { Kind: WriteKind.Touch } => written.Touch(write.Key, expiry),
+                { Kind: WriteKind.Add } => written.Increment(write.Key, write.Increment, write.TimeToLive),
+                { Value: null } => written.Delete(write.Key),
+                _ => written.Put(write.Key, write.Value, write.ContentType, expiry),
+            };
         }
 
         return written.ToJson();

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Diststore.Core.Nodes;
+using Diststore.Core.Nodes.Discovery;
 using Diststore.Grains;
 
 namespace Diststore.Integration.Tests;
@@ -8,6 +9,9 @@ namespace Diststore.Integration.Tests;
 internal sealed class DatagramBus
 {
     private readonly ConcurrentDictionary<string, Node> _nodes = new();
+
+    /// <summary>All datagrams that were sent, with the name of their sender.</summary>
+    public ConcurrentQueue<(string Sender, Datagram Datagram)> Sent { get; } = new();
 
     public void Join(Node node) => _nodes[node.Name] = node;
 
@@ -19,6 +23,7 @@ internal sealed class DatagramBus
     {
         public void Multicast(ReadOnlySpan<byte> datagram)
         {
+            Record(datagram);
             foreach ((string other, Node node) in bus._nodes)
             {
                 if (other != name)
@@ -30,9 +35,18 @@ internal sealed class DatagramBus
 
         public void Send(string node, ReadOnlySpan<byte> datagram)
         {
+            Record(datagram);
             if (bus._nodes.TryGetValue(node, out Node? target))
             {
                 target.ReceiveDatagram(name, datagram);
+            }
+        }
+
+        private void Record(ReadOnlySpan<byte> bytes)
+        {
+            if (DatagramCodec.TryRead(bytes, clusterKey: [], out Datagram datagram))
+            {
+                bus.Sent.Enqueue((name, datagram));
             }
         }
     }

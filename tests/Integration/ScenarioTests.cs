@@ -1,7 +1,6 @@
-using System.Collections.Concurrent;
 using System.Text.Json;
-using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes.Discovery;
 using Diststore.Tests.Common;
 
 namespace Diststore.Integration.Tests;
@@ -9,15 +8,12 @@ namespace Diststore.Integration.Tests;
 /// <summary>The design from end to end: HTTP requests pass the gateway, and reach the grains of three silos.</summary>
 public sealed class ScenarioTests : IAsyncLifetime
 {
-    // The silos that have received a call to fetch a value, which follows an answer to a who-has query.
-    private readonly ConcurrentQueue<SiloAddress> _fetchedFrom = new();
-
     private TestNodes _nodes = null!;
     private TestGateway _gateway = null!;
 
     public async Task InitializeAsync()
     {
-        _nodes = await TestNodes.StartAsync(3, configure: silo => silo.AddIncomingGrainCallFilter(RecordFetchAsync));
+        _nodes = await TestNodes.StartAsync(3);
         _gateway = await TestGateway.StartAsync(_nodes);
     }
 
@@ -48,6 +44,7 @@ public sealed class ScenarioTests : IAsyncLifetime
         Assert.Equal(404, (await _gateway.GetAsync("/getlocal/mine?node=node-0")).Status);
         Assert.Equal(404, (await _gateway.GetAsync("/getlocal/mine?node=node-1")).Status);
         Assert.Equal(404, (await _gateway.GetAsync("/getlocal/mine?node=nobody")).Status);
+        Assert.Equal("here", await GetAsync("/get/mine"));
 
         Assert.Equal(204, (await _gateway.DeleteAsync("/local/mine?node=node-2")).Status);
         Assert.Equal(404, (await _gateway.DeleteAsync("/local/mine?node=node-2")).Status);
@@ -55,17 +52,31 @@ public sealed class ScenarioTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_node_that_lacks_a_key_asks_who_has_it_and_fetches_it_from_the_holder()
+    public async Task A_node_that_lacks_a_key_asks_who_has_it_and_keeps_a_copy()
     {
-        await PostLocalAsync("node-2", "mine", "here");
-        SiloAddress holder = _nodes.Silos.Single(silo => silo.Name == "node-2").SiloAddress;
-
-        // The gateway chooses the node that searches. Requests go on until one has reached a node without the key.
-        await Eventually.TrueAsync(async () =>
+        string[] keys = [.. Enumerable.Range(0, 12).Select(i => $"key-{i}")];
+        foreach (string key in keys)
         {
-            Assert.Equal("here", await GetAsync("/get/mine"));
-            return _fetchedFrom.Contains(holder);
-        });
+            await PostAsync(key, $"value of {key}");
+        }
+
+        string third = NameOfThirdNode(await _nodes.TwoMastersAsync());
+
+        // The gateway uses the nodes in turn, so some of these reads reach the node that is no master.
+        foreach (string key in keys)
+        {
+            Assert.Equal($"value of {key}", await GetAsync($"/get/{key}"));
+        }
+
+        Datagram query = _nodes
+            .Bus.Sent.Last(sent => sent.Sender == third && sent.Datagram.Type == DatagramType.WhoHas)
+            .Datagram;
+        await Eventually.TrueAsync(() =>
+            _nodes.Bus.Sent.Any(sent =>
+                sent.Datagram.Type == DatagramType.Have && sent.Datagram.RequestId == query.RequestId
+            )
+        );
+        Assert.Equal($"value of {query.Key}", await GetAsync($"/getlocal/{query.Key}?node={third}"));
     }
 
     [Fact]
@@ -108,7 +119,7 @@ public sealed class ScenarioTests : IAsyncLifetime
 
         MasterView before = await _nodes.TwoMastersAsync();
         string secondary = before.Other!.Name;
-        string third = _nodes.Nodes.Single(node => node.Name != before.Primary.Name && node.Name != secondary).Name;
+        string third = NameOfThirdNode(before);
 
         await _nodes.KillAsync(before.Primary.Name);
 
@@ -136,15 +147,8 @@ public sealed class ScenarioTests : IAsyncLifetime
         await WaitForValueAsync(view.Other!.Name, "key", last);
     }
 
-    private Task RecordFetchAsync(IIncomingGrainCallContext call)
-    {
-        if (call.MethodName == nameof(IPeer.FetchAsync))
-        {
-            _fetchedFrom.Enqueue(call.TargetContext.Address.SiloAddress!);
-        }
-
-        return call.Invoke();
-    }
+    private string NameOfThirdNode(MasterView view) =>
+        _nodes.Nodes.Single(node => node.Name != view.Primary.Name && node.Name != view.Other!.Name).Name;
 
     private async Task<string> GetAsync(string target)
     {

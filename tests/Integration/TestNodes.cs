@@ -49,6 +49,8 @@ internal sealed class TestNodes : IAsyncDisposable
         _cluster = builder.Build();
     }
 
+    public DatagramBus Bus => _bus;
+
     public string ClusterId => _cluster.Options.ClusterId;
 
     public IReadOnlyList<InProcessSiloHandle> Silos => [.. _cluster.Silos.Cast<InProcessSiloHandle>()];

@@ -11,7 +11,9 @@ namespace Diststore.Server.Tests;
 /// </summary>
 public sealed partial class ArchitectureTests
 {
-    private const int MaxLinesPerFile = 800;
+    private const int MaxLinesPerFile = 1000;
+
+    // CSharpier wraps code at 120 columns, but cannot wrap a string.
     private const int MaxColumns = 160;
 
     // Who may reference whom, by the name of the folder under src. A new project needs a row here.

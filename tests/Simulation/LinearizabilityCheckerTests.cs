@@ -98,17 +98,23 @@ public sealed class LinearizabilityCheckerTests
         var kind = (OperationKind)random.Next(4);
         long began = random.Next(12);
         bool isUnknown = kind != OperationKind.Read && random.Next(4) == 0;
-        OperationOutcome outcome =
-            isUnknown ? OperationOutcome.Unknown
-            : kind == OperationKind.Swap && random.Next(2) == 0 ? OperationOutcome.Refused
-            : kind != OperationKind.Swap && random.Next(2) == 0 ? OperationOutcome.Absent
-            : OperationOutcome.Existed;
+        OperationOutcome outcome = OperationOutcome.Unknown;
+        if (!isUnknown)
+        {
+            OperationOutcome negative = kind == OperationKind.Swap ? OperationOutcome.Refused : OperationOutcome.Absent;
+            outcome = random.Next(2) == 0 ? negative : OperationOutcome.Existed;
+        }
+
         int other = random.Next(1, 7);
         return new Operation(
             kind,
-            kind == OperationKind.Read ? (outcome == OperationOutcome.Absent ? 0 : other)
-                : kind == OperationKind.Delete ? 0
-                : value,
+            kind switch
+            {
+                OperationKind.Read when outcome == OperationOutcome.Absent => 0,
+                OperationKind.Read => other,
+                OperationKind.Delete => 0,
+                _ => value,
+            },
             kind == OperationKind.Swap ? other : 0,
             outcome,
             began,
@@ -147,8 +153,11 @@ public sealed class LinearizabilityCheckerTests
             },
         };
         bool keeps = operation.Kind == OperationKind.Read || operation.Outcome == OperationOutcome.Refused;
-        return !fits ? null
-            : keeps ? value
-            : operation.Value;
+        if (!fits)
+        {
+            return null;
+        }
+
+        return keeps ? value : operation.Value;
     }
 }

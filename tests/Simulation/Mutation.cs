@@ -4,8 +4,8 @@ using System.Diagnostics;
 namespace Diststore.Simulation;
 
 /// <summary>
-/// Selects the active planted bug. Only the patches in <c>Mutations/</c> query it, so unpatched code has no planted
-/// bugs.
+/// Selects the active mutation. Only the patches in <c>Mutations/</c> query it, so unpatched code has no
+/// mutations.
 /// </summary>
 internal static class Mutation
 {
@@ -14,7 +14,7 @@ internal static class Mutation
     public static bool Is(string name) => _name == name;
 
     /// <summary>
-    /// Runs seeds with one planted bug until a seed detects it. Returns that seed and its failure, or null. <paramref
+    /// Runs seeds with one mutation until a seed detects it. Returns that seed and its failure, or null. <paramref
     /// name="knownSeed"/> runs first, alone. Throws if the seed also fails without the bug, because it then proves
     /// nothing. <see cref="PatchedCopy"/> calls this method by reflection.
     /// </summary>

@@ -16,7 +16,7 @@ public sealed class MutationTests(PatchedCopy copy, ITestOutputHelper output) : 
     public static TheoryData<string> Bugs =>
         [.. PatchedCopy.Patches.Select(static patch => Path.GetFileNameWithoutExtension(patch))];
 
-    [Theory, Trait("Category", "long")]
+    [Theory, Trait("Category", "nightly")]
     [MemberData(nameof(Bugs))]
     public void Some_seed_detects(string name)
     {

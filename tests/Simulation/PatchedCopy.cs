@@ -27,7 +27,7 @@ public sealed class PatchedCopy : IAsyncLifetime
 
     private static readonly TimeSpan BuildTime = TimeSpan.FromMinutes(5);
 
-    /// <summary>The file with the seed that last detected each planted bug.</summary>
+    /// <summary>The file with the seed that last detected each mutation.</summary>
     internal static readonly string SeedsFile = Path.Combine(ThisFolder(), "Mutations/seeds.txt");
 
     private static readonly string Root = Path.GetFullPath(Path.Combine(ThisFolder(), "../.."));
@@ -35,12 +35,12 @@ public sealed class PatchedCopy : IAsyncLifetime
     private readonly TempDirectory _folder = new();
     private MethodInfo? _search;
 
-    /// <summary>The patch files, one for each planted bug.</summary>
+    /// <summary>The patch files, one for each mutation.</summary>
     public static string[] Patches { get; } =
     [.. Directory.GetFiles(Path.Combine(Root, "tests/Simulation/Mutations"), "*.patch").Order(StringComparer.Ordinal)];
 
     /// <summary>
-    /// Enables one planted bug and searches for a seed that detects it, <paramref name="knownSeed"/> first.
+    /// Enables one mutation and searches for a seed that detects it, <paramref name="knownSeed"/> first.
     /// </summary>
     internal (int Seed, string Message)? Search(string name, int knownSeed, int seeds, TimeSpan timeLimit) =>
         ((int, string)?)_search!.Invoke(null, [name, knownSeed, seeds, timeLimit]);
@@ -146,7 +146,7 @@ public sealed class PatchedCopy : IAsyncLifetime
     }
 
     // Loads only the simulation from the copy. All other assemblies are shared with this process.
-    private sealed class CopyContext(string path) : AssemblyLoadContext("planted bugs")
+    private sealed class CopyContext(string path) : AssemblyLoadContext("mutations")
     {
         private readonly AssemblyDependencyResolver _resolver = new(path);
 

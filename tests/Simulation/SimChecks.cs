@@ -41,10 +41,16 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
             [
                 .. operations.Select(operation => ClipTo(operation, era.From, until)).OfType<Operation>(),
             ];
-            long value =
-                SimBank.AccountsOf(key) is { } accounts ? SimBank.Pack(accounts.Select(era.InitialEntry))
-                : era.InitialEntry(key) is { IsTombstone: false } first ? BitConverter.ToInt32(first.Value!)
-                : 0;
+            long value = 0;
+            if (SimBank.AccountsOf(key) is { } accounts)
+            {
+                value = SimBank.Pack(accounts.Select(era.InitialEntry));
+            }
+            else if (era.InitialEntry(key) is { IsTombstone: false } first)
+            {
+                value = BitConverter.ToInt32(first.Value!);
+            }
+
             if (value != 0)
             {
                 within.Add(

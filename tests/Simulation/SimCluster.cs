@@ -361,10 +361,15 @@ internal sealed partial class SimCluster
 
     private void SetMember(SimNode node, bool isMember)
     {
-        node.MemberSince =
-            !isMember ? long.MaxValue
-            : node.MemberSince == long.MaxValue ? _pump.Now
-            : node.MemberSince;
+        if (!isMember)
+        {
+            node.MemberSince = long.MaxValue;
+        }
+        else if (node.MemberSince == long.MaxValue)
+        {
+            node.MemberSince = _pump.Now;
+        }
+
         _network.Members =
         [
             .. Nodes.Where(n => n == node ? isMember : _network.Members.Contains(n.Name)).Select(static n => n.Name),
@@ -446,7 +451,7 @@ internal sealed partial class SimCluster
         );
         IdempotencyRecords.Add((records.Length, Math.Max(range.PurgedThrough, other.PurgedThrough)));
 
-        // Does not use the scan of a full sync: a planted bug in that scan must show by its effect.
+        // Does not use the scan of a full sync: a mutation in that scan must show by its effect.
         Entry[] ReadRecords(MemoryStore store)
         {
             ChangePage changes = store.ReadChangesAsync(0, int.MaxValue).AsTask().Result;

@@ -42,18 +42,26 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
         bool loses = pump.Random.Next(2) == 0;
         IEnumerable<Entry> after = before
             .Entries.Select(entry =>
-                entry.Version.Sequence < from
-                || entry.Version.Sequence > hit.Version.Sequence
-                || InternalKeys.Is(entry.Key)
-                    ? entry
-                : loses
-                    ? applied
+            {
+                bool isSpared =
+                    entry.Version.Sequence < from
+                    || entry.Version.Sequence > hit.Version.Sequence
+                    || InternalKeys.Is(entry.Key);
+                if (isSpared)
+                {
+                    return entry;
+                }
+
+                if (loses)
+                {
+                    return applied
                         .EntriesOf(entry.Key)
                         .Where(earlier => earlier.Version.Sequence < from)
-                        .MaxBy(static earlier => earlier.Version)
-                : entry.IsTombstone ? entry
-                : entry with { Value = [.. entry.Value!, 0] }
-            )
+                        .MaxBy(static earlier => earlier.Version);
+                }
+
+                return entry.IsTombstone ? entry : entry with { Value = [.. entry.Value!, 0] };
+            })
             .OfType<Entry>();
         _start = new SimBackup(Content.State, [.. after]);
         (_content, _synced) = (null, 0);
@@ -113,11 +121,12 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
 
         // Prefers a state with more writes of an earlier epoch, else mostly a recent one.
         (int Operations, LogPosition Last)[] longer = [.. earlier.Where(sync => sync.Last.Sequence >= before.Sequence)];
-        return pump.Pick(
-            longer.Length > 0 ? longer
-            : pump.Random.Next(3) == 0 ? earlier
-            : earlier[^Math.Min(10, earlier.Length)..]
-        ).Operations;
+        if (longer.Length > 0)
+        {
+            return pump.Pick(longer).Operations;
+        }
+
+        return pump.Pick(pump.Random.Next(3) == 0 ? earlier : earlier[^Math.Min(10, earlier.Length)..]).Operations;
     }
 
     private void CutTo(int length)

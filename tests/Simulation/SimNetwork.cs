@@ -109,10 +109,12 @@ internal sealed class SimNetwork(Pump pump)
     public void Send(string from, string to, byte[] datagram)
     {
         Sent?.Invoke(to, datagram);
-        int copies =
-            pump.Random.NextDouble() < DatagramLossRate ? 0
-            : pump.Random.NextDouble() < 0.02 ? 2
-            : 1;
+        int copies = 0;
+        if (pump.Random.NextDouble() >= DatagramLossRate)
+        {
+            copies = pump.Random.NextDouble() < 0.02 ? 2 : 1;
+        }
+
         for (int i = 0; i < copies; i++)
         {
             Deliver(from, to, () =>
@@ -136,10 +138,12 @@ internal sealed class SimNetwork(Pump pump)
     private TimeSpan Delay()
     {
         double x = pump.Random.NextDouble();
-        double milliseconds =
-            x < 0.92 ? 0.1 + pump.Random.NextDouble()
-            : x < 1 - SlowRate ? 1 + (pump.Random.NextDouble() * 30)
-            : 30 + (pump.Random.NextDouble() * 1500);
+        double milliseconds = x switch
+        {
+            < 0.92 => 0.1 + pump.Random.NextDouble(),
+            _ when x < 1 - SlowRate => 1 + (pump.Random.NextDouble() * 30),
+            _ => 30 + (pump.Random.NextDouble() * 1500),
+        };
         return TimeSpan.FromMilliseconds(milliseconds);
     }
 }

@@ -136,10 +136,8 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             Replicated.TryGetValue(key, out Entry? entry)
             || (options.Scope == ReadScope.IncludingLocalOnly && LocalOnly.TryGetValue(key, out entry));
         isFound &= entry?.HasExpired(DateTimeOffset.UnixEpoch) == false;
-        ReadOutcome outcome =
-            isFound ? ReadOutcome.Found
-            : options.OnlyIfCached ? ReadOutcome.NotCached
-            : ReadOutcome.NotFound;
+        ReadOutcome miss = options.OnlyIfCached ? ReadOutcome.NotCached : ReadOutcome.NotFound;
+        ReadOutcome outcome = isFound ? ReadOutcome.Found : miss;
         TimeSpan? timeToLive = isFound ? entry!.ExpiresAt - DateTimeOffset.UnixEpoch : null;
         return ValueTask.FromResult(
             Read ?? Shown(new ReadResult(outcome, isFound ? entry : null, Name, RemainingTimeToLive: timeToLive))

@@ -107,15 +107,13 @@ public sealed class ValueRowTests : IDisposable
             await store.AppendAsync(1, batch);
             await store.ApplyAsync(batch.Last);
             EntryHead first = (await store.ReadExpiredAsync(noon.AddSeconds(100), 1))[0];
-            Assert.Equal(
-                Math.Min(
-                    seconds,
-                    seconds is 60 ? 60
-                        : seconds is 30 or 90 ? 30
-                        : 10
-                ),
-                (int)(first.ExpiresAt!.Value - noon).TotalSeconds
-            );
+            int limit = seconds switch
+            {
+                60 => 60,
+                30 or 90 => 30,
+                _ => 10,
+            };
+            Assert.Equal(Math.Min(seconds, limit), (int)(first.ExpiresAt!.Value - noon).TotalSeconds);
             Assert.Empty(await store.ReadExpiredAsync(noon, 1));
         }
 

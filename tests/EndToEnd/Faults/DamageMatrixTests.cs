@@ -127,10 +127,17 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
             _saved.Dispose();
         }
 
-        private static string OutcomeOf(string output) =>
-            output.Contains(" is repaired", StringComparison.Ordinal) ? "repaired"
-            : output.Contains("keeps its damaged store", StringComparison.Ordinal) ? "found, synced again"
-            : "no effect";
+        private static string OutcomeOf(string output)
+        {
+            if (output.Contains(" is repaired", StringComparison.Ordinal))
+            {
+                return "repaired";
+            }
+
+            return output.Contains("keeps its damaged store", StringComparison.Ordinal)
+                ? "found, synced again"
+                : "no effect";
+        }
 
         private void Start() =>
             Array.ForEach([.. _cluster.Nodes.Where(static node => !node.IsRunning)], static node => node.Start());

@@ -244,10 +244,18 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
                         && one.GetProperty("text").GetString()!.Contains(newer.Name, StringComparison.Ordinal)
                     );
                 string? warning = await FindWarningAsync(cluster, newer);
-                return !isEvent ? $"no event reports the loss: {events.Text}"
-                    : warning is null ? "no warning reports the loss"
-                    : Directory.Exists(kept) && Directory.EnumerateFiles(kept, "*", SearchOption.AllDirectories).Any()
-                        ? null
+                if (!isEvent)
+                {
+                    return $"no event reports the loss: {events.Text}";
+                }
+
+                if (warning is null)
+                {
+                    return "no warning reports the loss";
+                }
+
+                return Directory.Exists(kept) && Directory.EnumerateFiles(kept, "*", SearchOption.AllDirectories).Any()
+                    ? null
                     : $"{kept} is empty";
             },
             Deadline,

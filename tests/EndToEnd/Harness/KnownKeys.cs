@@ -80,9 +80,12 @@ internal sealed class KnownKeys
         Assert.True(ended.Length == 0, string.Join("; ", ended));
         bool isComplete = await CheckAsync(cluster);
         ClusterView view = await cluster.Nodes[^1].Http.ClusterAsync();
-        return !isComplete ? $"a node does not answer: {view}"
-            : view.HasTwoMasters ? null
-            : $"{view}";
+        if (!isComplete)
+        {
+            return $"a node does not answer: {view}";
+        }
+
+        return view.HasTwoMasters ? null : $"{view}";
     }
 
     /// <summary>Fails if a running node returns a wrong value. A node may refuse to answer.</summary>

@@ -24,11 +24,25 @@ internal sealed partial class NetworkNamespace : IDisposable
     private string Settings => $"/etc/netns/{_name}"; // ip mounts these files over those in /etc
 
     /// <summary>The reason why tests cannot use it here, or <see langword="null"/>.</summary>
-    public static string? Missing { get; } =
-        !OperatingSystem.IsLinux() || Environment.UserName != "root" ? "network namespaces need root on Linux"
-        : Programs.Find("ip") is null ? "ip is not installed (Debian: apt-get install iproute2)"
-        : Programs.Find("iptables") is null ? "iptables is not installed (Debian: apt-get install iptables)"
-        : null;
+    public static string? Missing
+    {
+        get
+        {
+            if (!OperatingSystem.IsLinux() || Environment.UserName != "root")
+            {
+                return "network namespaces need root on Linux";
+            }
+
+            if (Programs.Find("ip") is null)
+            {
+                return "ip is not installed (Debian: apt-get install iproute2)";
+            }
+
+            return Programs.Find("iptables") is null
+                ? "iptables is not installed (Debian: apt-get install iptables)"
+                : null;
+        }
+    }
 
     /// <summary>The address of servers that run inside.</summary>
     public IPAddress Address { get; }

@@ -12,10 +12,18 @@ internal sealed class SyscallFault : IDisposable
     private SyscallFault(TempDirectory directory, ChildProcess tracer) => (_directory, _tracer) = (directory, tracer);
 
     /// <summary>The reason why tests cannot use it here, or <see langword="null"/>.</summary>
-    public static string? Missing { get; } =
-        !OperatingSystem.IsLinux() || Environment.UserName != "root" ? "tracing another program needs root on Linux"
-        : Programs.Find("strace") is null ? "strace is not installed (Debian: apt-get install strace)"
-        : null;
+    public static string? Missing
+    {
+        get
+        {
+            if (!OperatingSystem.IsLinux() || Environment.UserName != "root")
+            {
+                return "tracing another program needs root on Linux";
+            }
+
+            return Programs.Find("strace") is null ? "strace is not installed (Debian: apt-get install strace)" : null;
+        }
+    }
 
     /// <summary>Begins to inject errors.</summary>
     /// <param name="process">The program.</param>

@@ -166,7 +166,7 @@ for step in "$steps"/*; do
   if [[ $next != "$page" ]]; then
     page=$next
     step "$page"
-    # What has happened before an operator opens the page.
+    # What has happened before an operator opens the dashboard.
     case $page in
       replace-a-dead-machine) lose b ;;
       rotate-secrets) add_certificate ;;

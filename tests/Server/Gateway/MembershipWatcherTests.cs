@@ -23,9 +23,14 @@ public sealed class MembershipWatcherTests
         {
             polled[name] = new TaskCompletionSource<MemberList>();
             nodes[name].Answer = (method, args) =>
-                method != "WaitForMembersAsync" ? null
-                : (long)args[0]! == 1 ? polled[name].Task
-                : new TaskCompletionSource<MemberList>().Task;
+            {
+                if (method != "WaitForMembersAsync")
+                {
+                    return null;
+                }
+
+                return (long)args[0]! == 1 ? polled[name].Task : new TaskCompletionSource<MemberList>().Task;
+            };
         }
 
         using var stop = new CancellationTokenSource();

@@ -103,9 +103,12 @@ internal static class Shapes
     }
 
     private static IEnumerable<Type> Parts(Type type) =>
-        type.HasElementType ? Parts(type.GetElementType()!)
-        : type.IsGenericType ? type.GetGenericArguments().SelectMany(Parts)
-        : [type];
+        type switch
+        {
+            { HasElementType: true } => Parts(type.GetElementType()!),
+            { IsGenericType: true } => type.GetGenericArguments().SelectMany(Parts),
+            _ => [type],
+        };
 
     // The name in messages: the alias, or else the full name.
     private static string Name(Type type) =>

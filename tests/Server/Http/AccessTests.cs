@@ -41,14 +41,8 @@ public sealed class AccessTests : IAsyncLifetime
             int status = (
                 await _server.SendAsync($"GET {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")
             ).Status;
-            Assert.Equal(
-                isServed
-                    ? target.EndsWith('k')
-                        ? 404
-                        : 200
-                    : 421,
-                status
-            );
+            int servedStatus = target.EndsWith('k') ? 404 : 200;
+            Assert.Equal(isServed ? servedStatus : 421, status);
         }
     }
 

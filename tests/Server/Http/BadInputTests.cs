@@ -139,10 +139,8 @@ public sealed class BadInputTests : IAsyncLifetime
         Answer answer = await _server.SendAsync(method, target);
         Assert.Equal(status, answer.Status);
         Assert.Contains(word, answer.Body, StringComparison.Ordinal);
-        string type =
-            status == 400 ? "bad-request"
-            : word == "nobody" ? "no-such-node"
-            : "no-such-route";
+        string notFound = word == "nobody" ? "no-such-node" : "no-such-route";
+        string type = status == 400 ? "bad-request" : notFound;
         if (target.StartsWith("/v1/", StringComparison.Ordinal))
         {
             Assert.Contains("application/problem+json", answer.Headers, StringComparison.Ordinal);

@@ -59,10 +59,12 @@ public sealed class BudgetedBufferTests : IDisposable
                 (pieces, kind) =>
                 {
                     int length = pieces.Sum();
-                    long? expected =
-                        kind == 0 ? null
-                        : kind == 1 ? length
-                        : length + 1000;
+                    long? expected = kind switch
+                    {
+                        0 => null,
+                        1 => length,
+                        _ => length + 1000,
+                    };
                     byte[] all = new byte[length];
                     new Random(length).NextBytes(all);
                     using MemoryLease lease = _memory.OpenForBody(expected);

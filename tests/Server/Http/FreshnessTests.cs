@@ -270,10 +270,8 @@ public sealed class FreshnessTests : IAsyncLifetime
                 Forwarding = status == 404 ? Forwarding.Miss : Forwarding.None,
                 RemainingTimeToLive = timeToLive,
             };
-        string body =
-            method is not ("PUT" or "POST") ? ""
-            : path == "/" ? "key=k&value=v"
-            : "v";
+        string content = path == "/" ? "key=k&value=v" : "v";
+        string body = method is "PUT" or "POST" ? content : "";
         string target = path.Replace("{key}", key, StringComparison.Ordinal);
         headers = headers.Length == 0 ? "" : headers + "\r\n";
         if (method is not ("GET" or "HEAD") && path is not ("/local" or "/local/{key}"))

@@ -269,14 +269,15 @@ public sealed class JsonBodyTests
                             : null,
                         step.TryGetProperty("number", out JsonElement number) ? number.GetInt64() : 0,
                         step.TryGetProperty("flag", out JsonElement flag) && flag.GetBoolean(),
-                        step.TryGetProperty("ttl", out JsonElement ttl)
-                            ? ttl.ValueKind == JsonValueKind.String
-                                ? Timeout.InfiniteTimeSpan
-                                : TimeSpan.FromTicks((long)(ttl.GetDecimal() * TimeSpan.TicksPerSecond))
-                            : null
+                        step.TryGetProperty("ttl", out JsonElement ttl) ? ReadTimeToLive(ttl) : null
                     )),
             ]
             : [];
+
+    private static TimeSpan ReadTimeToLive(JsonElement ttl) =>
+        ttl.ValueKind == JsonValueKind.String
+            ? Timeout.InfiniteTimeSpan
+            : TimeSpan.FromTicks((long)(ttl.GetDecimal() * TimeSpan.TicksPerSecond));
 
     private sealed record Step(string? Key, string? Value, long Number, bool Flag, TimeSpan? Ttl = null);
 

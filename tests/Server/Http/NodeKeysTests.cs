@@ -84,8 +84,13 @@ public sealed class NodeKeysTests : IAsyncLifetime
         server.Store.Keys = (_, after) =>
         {
             asked.Enqueue(after);
-            return after == start ? new KeysResult(KeysOutcome.Page, ["b", prefix, prefix + "1"], prefix + "1", "n1")
-                : after == prefix + "1" ? new KeysResult(KeysOutcome.Page, [prefix + "2", "c"], "c", "n1")
+            if (after == start)
+            {
+                return new KeysResult(KeysOutcome.Page, ["b", prefix, prefix + "1"], prefix + "1", "n1");
+            }
+
+            return after == prefix + "1"
+                ? new KeysResult(KeysOutcome.Page, [prefix + "2", "c"], "c", "n1")
                 : new KeysResult(KeysOutcome.Page, ["d"], null, "n1");
         };
         using var request = new HttpRequestMessage(HttpMethod.Get, "/list")
@@ -133,9 +138,17 @@ public sealed class NodeKeysTests : IAsyncLifetime
     {
         int asked = 0;
         _server.Store.Keys = (_, after) =>
-            after is null ? new KeysResult(KeysOutcome.Page, ["a"], "a", "n1")
-            : ++asked < 4 ? new KeysResult(KeysOutcome.Busy, [], null, "n1")
-            : new KeysResult(KeysOutcome.Page, ["b"], null, "n1");
+        {
+            if (after is null)
+            {
+                return new KeysResult(KeysOutcome.Page, ["a"], "a", "n1");
+            }
+
+            asked++;
+            return asked < 4
+                ? new KeysResult(KeysOutcome.Busy, [], null, "n1")
+                : new KeysResult(KeysOutcome.Page, ["b"], null, "n1");
+        };
         Assert.Equal("a\nb\n", await _server.Client.GetStringAsync("/list").WaitAsync(Deadline));
         Assert.Equal(4, asked);
     }
