@@ -67,6 +67,7 @@ public static class DiststoreGrainsExtensions
 
         services.AddOrleansIdleTuning();
         builder.AddIncomingGrainCallFilter<CallerFilter>();
+        builder.AddOutgoingGrainCallFilter<SystemCallFilter>();
         builder.Configure<SiloMessagingOptions>(options =>
         {
             options.ResponseTimeout = TimeSpan.Parse(CallTimeouts.Limit, CultureInfo.InvariantCulture);
