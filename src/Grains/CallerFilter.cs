@@ -13,37 +13,42 @@ namespace Diststore.Grains;
 public delegate bool OperatorCheck(string? authorization);
 
 /// <summary>
-/// Refuses calls of gateways that are not for them, and views that do not come from the registry. Orleans writes the
-/// caller into each message, and a forged message can name another one. So this is a second lock; the first one is the
-/// key of the port.
+/// Decides which caller may call which grain method. A gateway may call only the interfaces for gateways, and needs an
+/// administrator's token for an operator's call. A node may call every method, but only the registry may announce a
+/// view.
 /// </summary>
+/// <remarks>
+/// The sender writes its own id into each message, so a forged message can pass this filter. The main protection is the
+/// handshake, which accepts a connection only if the other side has the key for that port.
+/// </remarks>
 internal sealed partial class CallerFilter(
     NodeSettings node,
     EventRecorder events,
     ILogger<CallerFilter> logger,
-    OperatorCheck? operators = null,
+    OperatorCheck? operatorCheck = null,
     IMeterFactory? meters = null
 ) : IIncomingGrainCallFilter
 {
     /// <summary>The name of the meter.</summary>
     public const string MeterName = "Diststore.Calls";
 
-    private const int MaxLogged = 100;
+    private const int MaxLoggedMethods = 100;
 
     private static readonly FrozenSet<MethodInfo> OperatorCalls = new[] { typeof(INodeGrain), typeof(INamedNode) }
         .SelectMany(static type => type.GetMethods())
         .Where(static call => call.IsDefined(typeof(OperatorCallAttribute)))
         .ToFrozenSet();
 
-    private readonly Counter<long>? _refused = meters
+    private readonly Counter<long>? _refusedCalls = meters
         ?.CreateFor(node.Name, MeterName)
         .CreateCounter<long>("diststore.calls.refused", description: "Calls that their caller may not make.");
 
-    private readonly HashSet<string> _logged = new(StringComparer.Ordinal); // guarded by itself
+    private readonly HashSet<string> _loggedMethods = new(StringComparer.Ordinal); // guarded by itself
 
     /// <summary>Passes a call on, or refuses it.</summary>
     public Task Invoke(IIncomingGrainCallContext context)
     {
+        // Take the token out of every call. Otherwise the calls that this one makes would pass it on.
         string? authorization = OperatorToken.Take();
         bool isGateway = IsGateway(context.SourceId);
         bool mayCall = isGateway ? MayGatewayCall(context) : MayNodeCall(context);
@@ -52,46 +57,79 @@ internal sealed partial class CallerFilter(
             return Refuse(context);
         }
 
-        if (isGateway && OperatorCalls.Contains(context.InterfaceMethod) && operators?.Invoke(authorization) != true)
+        if (isGateway && IsOperatorCall(context) && !IsAdmin(authorization))
         {
-            return Task.FromException(
-                new OperatorRefusedException("the nodes do not accept this token for an administrative request")
-            );
+            return RefuseToken();
         }
 
         return context.Invoke();
     }
 
-    private static bool MayGatewayCall(IIncomingGrainCallContext context) =>
-        IsForGateways(context.InterfaceMethod.DeclaringType!) && context.Grain is not RelayGrain;
+    private static bool IsGateway(GrainId? caller)
+    {
+        if (caller is not { } id || !id.IsClient())
+        {
+            return false;
+        }
+
+        // Nodes call from an Orleans client too: the one that Orleans hosts in each silo.
+        bool isNode = id.Key.AsSpan().StartsWith(OrleansInternals.HostedClientPrefix);
+        return !isNode;
+    }
+
+    private static bool MayGatewayCall(IIncomingGrainCallContext context)
+    {
+        // A relay implements INamedNode, which is for gateways too. But only nodes may use a relay.
+        if (context.Grain is RelayGrain)
+        {
+            return false;
+        }
+
+        Type calledInterface = context.InterfaceMethod.DeclaringType!;
+        return IsGatewayInterface(calledInterface) || IsOrleansClientInterface(calledInterface);
+    }
 
     private static bool MayNodeCall(IIncomingGrainCallContext context)
     {
-        bool isAnnouncement =
-            context.InterfaceMethod.DeclaringType == typeof(IPeer) && context.MethodName == nameof(IPeer.AnnounceAsync);
-        return !isAnnouncement || context.SourceId == MasterRegistryGrain.Id;
+        if (IsAnnouncement(context))
+        {
+            return context.SourceId == MasterRegistryGrain.Id;
+        }
+
+        return true;
     }
 
-    // Nodes call from a client too, the one that Orleans hosts in each silo.
-    private static bool IsGateway(GrainId? caller) =>
-        caller is { } id && id.IsClient() && !id.Key.AsSpan().StartsWith(OrleansInternals.HostedClientPrefix);
+    private static bool IsGatewayInterface(Type type) =>
+        type == typeof(INodeGrain) || type == typeof(INamedNode) || type == typeof(IMembersGrain);
 
-    private static bool IsForGateways(Type type) =>
-        type == typeof(INodeGrain)
-        || type == typeof(INamedNode)
-        || type == typeof(IMembersGrain)
-        || type.FullName
-            is OrleansInternals.ManifestInterface
-                or OrleansInternals.CancellationInterface
-                or OrleansInternals.TestInterface;
+    // Orleans itself calls these from a client.
+    private static bool IsOrleansClientInterface(Type type) =>
+        type.FullName == OrleansInternals.ManifestInterface
+        || type.FullName == OrleansInternals.CancellationInterface
+        || type.FullName == OrleansInternals.TestInterface;
+
+    private static bool IsAnnouncement(IIncomingGrainCallContext context) =>
+        context.InterfaceMethod.DeclaringType == typeof(IPeer) && context.MethodName == nameof(IPeer.AnnounceAsync);
+
+    private static bool IsOperatorCall(IIncomingGrainCallContext context) =>
+        OperatorCalls.Contains(context.InterfaceMethod);
+
+    private static Task RefuseToken() =>
+        Task.FromException(
+            new OperatorRefusedException("the nodes do not accept this token for an administrative request")
+        );
+
+    private bool IsAdmin(string? authorization) => operatorCheck is not null && operatorCheck(authorization);
 
     private Task Refuse(IIncomingGrainCallContext context)
     {
         string call = $"{context.InterfaceMethod.DeclaringType!.Name}.{context.MethodName}";
-        _refused?.Add(1, NodeMeters.TagOf(node.Name));
-        lock (_logged)
+        _refusedCalls?.Add(1, NodeMeters.TagOf(node.Name));
+
+        // Log only the first refusal of each method. Otherwise a caller could flood the log.
+        lock (_loggedMethods)
         {
-            if (_logged.Count < MaxLogged && _logged.Add(call))
+            if (_loggedMethods.Count < MaxLoggedMethods && _loggedMethods.Add(call))
             {
                 LogRefused(call, context.SourceId);
                 events.CallRefused(call);

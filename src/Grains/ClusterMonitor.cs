@@ -8,139 +8,110 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Grains;
 
 /// <summary>
-/// Collects the activity of the cluster: asks all live nodes at once. A node that does not answer in time is reported
+/// Collects the statistics of the cluster: asks all live nodes at once. A node that does not answer in time is reported
 /// as unreachable. Thread-safe.
 /// </summary>
-internal sealed partial class ClusterMonitor : IClusterStats
+/// <param name="self">This node.</param>
+/// <param name="grains">Reaches the other nodes.</param>
+/// <param name="members">The live nodes.</param>
+/// <param name="time">The clock.</param>
+/// <param name="logger">The log.</param>
+/// <param name="requests">The requests of this node's clients.</param>
+internal sealed partial class ClusterMonitor(
+    Node self,
+    IGrainFactory grains,
+    ClusterMembers members,
+    TimeProvider time,
+    ILogger<ClusterMonitor> logger,
+    IRequestStats requests
+) : IClusterStats
 {
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
 
-    private readonly Node _node;
-    private readonly IGrainFactory _grains;
-    private readonly ClusterMembers _members;
-    private readonly TimeProvider _time;
-    private readonly ILogger _logger;
-    private readonly IRequestStats _requests;
-
-    /// <param name="node">This node.</param>
-    /// <param name="grains">Reaches the other nodes.</param>
-    /// <param name="members">The live nodes.</param>
-    /// <param name="time">The clock.</param>
-    /// <param name="logger">The log.</param>
-    /// <param name="requests">The requests of this node's clients.</param>
-    public ClusterMonitor(
-        Node node,
-        IGrainFactory grains,
-        ClusterMembers members,
-        TimeProvider time,
-        ILogger<ClusterMonitor> logger,
-        IRequestStats requests
-    )
-    {
-        (_node, _grains, _members, _time, _logger, _requests) = (node, grains, members, time, logger, requests);
-        Gateways = new GatewayReports(time);
-    }
-
     /// <summary>The gateways that report to this node.</summary>
-    public GatewayReports Gateways { get; }
+    public GatewayReports Gateways { get; } = new(time);
 
     /// <inheritdoc/>
     public async Task<ClusterStats> GetStatsAsync()
     {
-        (string Name, NodeStats? Reply)[] nodes = await AskNodesAsync(withKeys: false);
-        return new ClusterStats(
-            _node.Name,
-            [
-                .. nodes.Select(static node => new MemberStats(
-                    node.Reply?.Activity ?? ProcessStats.None(node.Name),
-                    IsGateway: false,
-                    IsReachable: node.Reply is not null,
-                    node.Reply?.Sync,
-                    node.Reply?.Disk
-                )),
-                .. GatewaysOf(nodes)
-                    .Select(static gateway => new MemberStats(gateway, IsGateway: true, IsReachable: true)),
-            ]
-        );
+        NodeReply[] nodes = await AskNodesAsync(withKeys: false);
+        IEnumerable<MemberStats> gateways = GatewaysOf(nodes)
+            .Select(static gateway => new MemberStats(gateway, IsGateway: true, IsReachable: true));
+        return new ClusterStats(self.Name, [.. nodes.Select(ToMemberStats), .. gateways]);
     }
 
     /// <inheritdoc/>
     public async Task<HotKeys> GetHotKeysAsync()
     {
-        (string Name, NodeStats? Reply)[] nodes = await AskNodesAsync(withKeys: true);
-        ProcessStats[] processes =
+        NodeReply[] nodes = await AskNodesAsync(withKeys: true);
+        NodeReply[] reachable = [.. nodes.Where(static node => node.Stats is not null)];
+        ProcessStats[] processes = [.. reachable.Select(static node => node.Stats!.Activity), .. GatewaysOf(nodes)];
+        KeyStats[] ranking = HotKeyRanking.Merge(processes);
+
+        string[] keys = [.. ranking.Select(static key => key.Key)];
+        HeldKeys[] held = await Task.WhenAll(reachable.Select(node => AskWhichKeysAreHeldAsync(node.Name, keys)));
+        string[][] holders = [.. Enumerable.Range(0, keys.Length).Select(index => HoldersOf(index, held))];
+        HotKey[] hotKeys =
         [
-            .. nodes.Select(static node => node.Reply?.Activity).OfType<ProcessStats>(),
-            .. GatewaysOf(nodes),
+            .. ranking.Take(HotKeys.MaxKeys).Select((key, i) => new HotKey(key.Key, key.Reads, holders[i])),
         ];
-        KeyStats[] top = HotKeyRanking.Merge(processes);
-        string[] keys = [.. top.Select(static key => key.Key)];
-        (string Name, bool[]? Holds)[] holders = await Task.WhenAll(
-            nodes
-                .Where(static node => node.Reply is not null)
-                .Select(async node =>
-                    (
-                        node.Name,
-                        Holds: node.Name == _node.Name
-                            ? await _node.HoldsAsync(keys)
-                            : await CallAsync(node.Name, grain => grain.HoldsAsync(keys))
-                    )
-                )
-        );
-        string[][] nodesOfKeys =
-        [
-            .. keys.Select(
-                (_, i) =>
-                    holders.Where(holder => holder.Holds?[i] == true).Select(static holder => holder.Name).ToArray()
-            ),
-        ];
-        return new HotKeys(
-            _node.Name,
-            processes.Sum(static process => process.KeyReads),
-            [.. top.Take(HotKeys.MaxKeys).Select((key, i) => new HotKey(key.Key, key.Reads, nodesOfKeys[i]))],
-            HotKeyRanking.Rank(
-                [.. nodesOfKeys.Select(static holding => holding.Length)],
-                allKeys: nodes.Max(static node => node.Reply is { Role: NodeRole.Primary } primary ? primary.Keys : 0),
-                allHeld: nodes.Sum(static node => node.Reply?.Keys ?? 0)
-            )
-        );
+
+        int[] holderCounts = [.. holders.Select(static names => names.Length)];
+        long allKeys = nodes.Max(static node => node.Stats is { Role: NodeRole.Primary } primary ? primary.Keys : 0);
+        long allHeld = nodes.Sum(static node => node.Stats?.Keys ?? 0);
+        RankHolders[] ranks = HotKeyRanking.Rank(holderCounts, allKeys, allHeld);
+        return new HotKeys(self.Name, processes.Sum(static process => process.KeyReads), hotKeys, ranks);
     }
 
-    /// <summary>Returns the activity of this node alone.</summary>
+    /// <summary>Returns the statistics of this node, and of the gateways that report to it.</summary>
     public async Task<NodeStats> ReadOwnAsync(bool withKeys)
     {
-        PingReply state = await _node.PingAsync(write: false);
-        ProcessStats activity = _requests.Read(withKeys);
-        return new NodeStats(
-            activity with
-            {
-                Name = _node.Name,
-            },
-            [.. withKeys ? GatewayReports.Limit(Gateways.Current()) : Gateways.Current().Select(WithoutKeys)],
-            state.Role,
-            state.Keys,
-            _node.Sync,
-            _node.ReadDiskStats()
+        PingReply state = await self.PingAsync(write: false);
+        ProcessStats stats = requests.Read(withKeys) with { Name = self.Name };
+        GatewayReport[] reports = Gateways.Current();
+        IEnumerable<GatewayReport> gateways = withKeys
+            ? GatewayReports.LimitKeys(reports)
+            : reports.Select(GatewayReports.WithoutKeys);
+        return new NodeStats(stats, [.. gateways], state.Role, state.Keys, self.Sync, self.ReadDiskStats());
+    }
+
+    private static MemberStats ToMemberStats(NodeReply node)
+    {
+        ProcessStats stats = node.Stats?.Activity ?? ProcessStats.None(node.Name);
+        return new MemberStats(
+            stats,
+            IsGateway: false,
+            IsReachable: node.Stats is not null,
+            node.Stats?.Sync,
+            node.Stats?.Disk
         );
     }
 
-    private static GatewayReport WithoutKeys(GatewayReport report) =>
-        report with
-        {
-            Activity = report.Activity with { Keys = [] },
-        };
+    private static string[] HoldersOf(int keyIndex, HeldKeys[] held) =>
+        [.. held.Where(node => node.Holds is not null && node.Holds[keyIndex]).Select(static node => node.Name)];
 
-    private Task<(string Name, NodeStats? Reply)[]> AskNodesAsync(bool withKeys) =>
-        Task.WhenAll(
-            _members.Current.Names.Select(async name =>
-                (
-                    name,
-                    name == _node.Name
-                        ? await ReadOwnAsync(withKeys)
-                        : await CallAsync(name, grain => grain.ReadStatsAsync(withKeys))
-                )
-            )
-        );
+    private Task<NodeReply[]> AskNodesAsync(bool withKeys) =>
+        Task.WhenAll(members.Current.Names.Select(name => AskNodeAsync(name, withKeys)));
+
+    private async Task<NodeReply> AskNodeAsync(string name, bool withKeys)
+    {
+        if (name == self.Name)
+        {
+            return new NodeReply(name, await ReadOwnAsync(withKeys));
+        }
+
+        return new NodeReply(name, await CallAsync(name, grain => grain.ReadStatsAsync(withKeys)));
+    }
+
+    private async Task<HeldKeys> AskWhichKeysAreHeldAsync(string name, string[] keys)
+    {
+        if (name == self.Name)
+        {
+            return new HeldKeys(name, await self.HoldsAsync(keys));
+        }
+
+        return new HeldKeys(name, await CallAsync(name, grain => grain.HoldsAsync(keys)));
+    }
 
     // Any exception means that the node did not answer.
     private async Task<T?> CallAsync<T>(string node, Func<IStatsGrain, Task<T>> call)
@@ -148,7 +119,7 @@ internal sealed partial class ClusterMonitor : IClusterStats
     {
         try
         {
-            return await call(_grains.GetGrain<IStatsGrain>(node)).WaitAsync(ReplyTimeout, _time);
+            return await call(grains.GetGrain<IStatsGrain>(node)).WaitAsync(ReplyTimeout, time);
         }
         catch (Exception exception)
         {
@@ -157,13 +128,19 @@ internal sealed partial class ClusterMonitor : IClusterStats
         }
     }
 
-    // A gateway may have reported to several nodes.
-    private static IEnumerable<ProcessStats> GatewaysOf((string Name, NodeStats? Reply)[] nodes) =>
+    // A gateway may have reported to several nodes. Its newest report counts.
+    private static IEnumerable<ProcessStats> GatewaysOf(NodeReply[] nodes) =>
         nodes
-            .SelectMany(static node => node.Reply?.Gateways ?? [])
+            .SelectMany(static node => node.Stats?.Gateways ?? [])
             .GroupBy(static report => report.Id)
             .Select(static reports => reports.MinBy(static report => report.Age)!.Activity);
 
-    [LoggerMessage(2063, LogLevel.Debug, "The activity of {Node} is unknown: {Reason}")]
+    // Stats is null if the node did not answer.
+    private sealed record NodeReply(string Name, NodeStats? Stats);
+
+    // Holds says for each key whether the node holds it. It is null if the node did not answer.
+    private sealed record HeldKeys(string Name, bool[]? Holds);
+
+    [LoggerMessage(2063, LogLevel.Debug, "The statistics of {Node} are unknown: {Reason}")]
     private partial void LogNoAnswer(string node, string reason);
 }

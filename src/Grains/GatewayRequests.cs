@@ -6,8 +6,8 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Grains;
 
 /// <summary>
-/// Checks what gateways send. A gateway has checked its clients' requests already, but a node does not rely on that:
-/// internal rows have keys with NUL, and a malformed transaction would end the primary.
+/// Checks the requests of gateways. A gateway has checked its clients' requests already, but a node does not rely on
+/// that: internal rows have keys with NUL, and a malformed transaction would end the primary.
 /// </summary>
 /// <param name="maxValueBytes">The largest value that clients may write.</param>
 internal sealed class GatewayRequests(int maxValueBytes)
@@ -20,134 +20,211 @@ internal sealed class GatewayRequests(int maxValueBytes)
 
     /// <summary>Checks a key.</summary>
     /// <exception cref="ArgumentException">The key is invalid.</exception>
-    public static void Check(string key) => ThrowIf(KeyRules.FindError(key));
+    public static void Check(string key)
+    {
+        if (KeyRules.FindError(key) is { } error)
+        {
+            throw new ArgumentException(error);
+        }
+    }
 
     /// <summary>Checks keys and their number.</summary>
     /// <exception cref="ArgumentException">There are too many, or one is invalid.</exception>
     public static void Check(string[] keys, int max)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(keys.Length, max);
-        Array.ForEach(keys, Check);
+        foreach (string key in keys)
+        {
+            Check(key);
+        }
     }
 
     /// <summary>Checks messages. The primary limits their size.</summary>
     /// <exception cref="ArgumentException">One has no channel.</exception>
-    public static void Check(MessageRequest request) =>
-        ThrowIf(
-            request.Messages?.Any(static message => message?.Channel is null) == true
-                ? "a message has no channel"
-                : null
-        );
+    public static void Check(MessageRequest request)
+    {
+        Message?[] messages = request.Messages ?? [];
+        if (messages.Any(static message => message?.Channel is null))
+        {
+            throw new ArgumentException("a message has no channel");
+        }
+    }
 
     /// <summary>Checks the report of a gateway.</summary>
     /// <exception cref="ArgumentException">It is too large, or a key is invalid.</exception>
-    public static void Check(ProcessStats activity)
+    public static void Check(ProcessStats stats)
     {
-        Check([.. activity.Keys.Select(static key => key.Key)], ProcessStats.MaxKeys);
-        bool isValid =
-            activity.Keys.Sum(static key => key.Key.Length) <= ProcessStats.MaxKeyCharacters
-            && activity.Name.Length <= MaxNameLength
-            && IsNumber(activity.Rates)
-            && activity
-                .Keys.Select(static key => key.Reads)
-                .Append(activity.KeyReads)
-                .Append(activity.ReadSeconds ?? 0)
-                .Append(activity.WriteSeconds ?? 0)
-                .All(double.IsFinite);
-        ThrowIf(isValid ? null : "the report of the gateway is too large, or one of its numbers is not finite");
+        Check([.. stats.Keys.Select(static key => key.Key)], ProcessStats.MaxKeys);
+        int keyCharacters = stats.Keys.Sum(static key => key.Key.Length);
+        bool isTooLarge = keyCharacters > ProcessStats.MaxKeyCharacters || stats.Name.Length > MaxNameLength;
+        if (isTooLarge || !HasOnlyFiniteNumbers(stats))
+        {
+            throw new ArgumentException("the report of the gateway is too large, or one of its numbers is not finite");
+        }
     }
-
-    // JSON has no infinite numbers. A sum is finite only if all its parts are.
-    private static bool IsNumber(in RequestCounts rates) =>
-        double.IsFinite(rates.Reads + rates.Hits + rates.Writes + rates.Errors + rates.Bytes);
 
     /// <summary>Checks a value and its media type.</summary>
     /// <exception cref="ArgumentException">One of them is invalid.</exception>
-    public void Check(byte[]? value, string? contentType) =>
-        ThrowIf(
-            value?.Length > maxValueBytes
-                ? $"the value has {value.Length} bytes, more than the limit of {maxValueBytes} (MaxValueBytes)"
-            : contentType?.Length > MaxContentTypeLength || contentType.AsSpan().ContainsAnyExceptInRange(' ', '~')
-                ? $"the media type takes at most {MaxContentTypeLength} printable ASCII characters"
-            : null
-        );
+    public void Check(byte[]? value, string? contentType)
+    {
+        if (value?.Length > maxValueBytes)
+        {
+            throw new ArgumentException(
+                $"the value has {value.Length} bytes, more than the limit of {maxValueBytes} (MaxValueBytes)"
+            );
+        }
+
+        bool hasUnprintableCharacter = contentType.AsSpan().ContainsAnyExceptInRange(' ', '~');
+        if (contentType?.Length > MaxContentTypeLength || hasUnprintableCharacter)
+        {
+            throw new ArgumentException(
+                $"the media type takes at most {MaxContentTypeLength} printable ASCII characters"
+            );
+        }
+    }
 
     /// <summary>Checks a transaction. Returns it with a limit for the resulting values.</summary>
     /// <exception cref="ArgumentException">It is invalid.</exception>
     public Transaction Check(Transaction transaction)
     {
-        Write[] operations = transaction.Operations;
-        ThrowIf(
-            operations.Length > Transaction.MaxOperations
-                ? $"the transaction has {operations.Length} operations, more than the limit of {Transaction.MaxOperations}"
-            : transaction.Conditions.Length > Transaction.MaxConditions
-                ? $"the transaction has {transaction.Conditions.Length} conditions, more than the limit of {Transaction.MaxConditions}"
-            : transaction.IsSingleKey && operations.Length != 1
-                ? $"a write of a single key has one operation, not {operations.Length}"
-            : transaction.IdempotencyToken is { } token && !IsValid(token) ? "the idempotency token is not valid"
-            : transaction.Commands is { } commands && !IsRun(commands, transaction) ? "the run of commands is not valid"
-            : null
-        );
+        CheckCounts(transaction);
+        if (transaction.IdempotencyToken is { } token && !IsValidToken(token))
+        {
+            throw new ArgumentException("the idempotency token is not valid");
+        }
+
+        if (transaction.Commands is { } commands && !IsValidRun(commands, transaction))
+        {
+            throw new ArgumentException("the run of commands is not valid");
+        }
+
         foreach (KeyCondition condition in transaction.Conditions)
         {
-            Check(condition.Key);
-            Check(condition.Value, contentType: null);
-            ThrowIf(condition.Condition is null ? "a condition is missing" : FindError(condition.Condition));
+            CheckCondition(condition);
         }
 
-        foreach (Write operation in operations)
+        foreach (Write operation in transaction.Operations)
         {
-            Check(operation.Key);
-            Check(operation.Value, operation.ContentType);
-            ThrowIf(
-                FindError(operation.Condition)
-                    ?? (
-                        operation.TimeToLive < TimeSpan.Zero || operation.TimeToLive > Write.MaxTimeToLive
-                            ? $"the time to live takes 0 to {Write.MaxTimeToLive.TotalDays} days"
-                            : null
-                    )
-            );
+            CheckOperation(operation);
         }
 
-        // Most transactions have one operation, and a limit that fits. They need no set and no copy.
-        ThrowIf(
-            operations.Length > 1
-            && operations.DistinctBy(static operation => operation.Key).Count() < operations.Length
-                ? "the transaction has two operations for one key"
-                : null
-        );
+        if (HasDuplicateKeys(transaction.Operations))
+        {
+            throw new ArgumentException("the transaction has two operations for one key");
+        }
+
         return transaction.MaxBytes <= maxValueBytes ? transaction : transaction with { MaxBytes = maxValueBytes };
     }
 
-    private bool IsRun(Command[] commands, Transaction run) =>
-        commands.Length > 0
-        && run is { Operations: [], IdempotencyToken: null or { IsShortLived: true } }
-        && commands.All(command =>
-            IsValid(command) && (command.Parts?.All(part => IsValid(part) && part.Parts is null) ?? true)
-        )
-        && run.KeyCount <= Command.MaxKeys + Transaction.MaxConditions;
+    // JSON has no infinite numbers.
+    private static bool HasOnlyFiniteNumbers(ProcessStats stats)
+    {
+        // A sum is finite only if all its parts are.
+        RequestCounts rates = stats.Rates;
+        double sumOfRates = rates.Reads + rates.Hits + rates.Writes + rates.Errors + rates.Bytes;
+        double[] numbers = [sumOfRates, stats.KeyReads, stats.ReadSeconds ?? 0, stats.WriteSeconds ?? 0];
+        return numbers.All(double.IsFinite) && stats.Keys.All(static key => double.IsFinite(key.Reads));
+    }
 
-    // A key may be longer than the largest value.
-    private bool IsValid(Command? command) =>
-        command is { Arguments: [_, ..], Keys: not null }
-        && command.Arguments.All(argument => argument?.Length <= Math.Max(maxValueBytes, Command.MaxBytes))
-        && command.Keys.All(static key => key is not null && KeyRules.FindError(key) is null);
+    private static void CheckCounts(Transaction transaction)
+    {
+        int operations = transaction.Operations.Length;
+        if (operations > Transaction.MaxOperations)
+        {
+            throw new ArgumentException(
+                $"the transaction has {operations} operations, more than the limit of {Transaction.MaxOperations}"
+            );
+        }
 
-    private static bool IsValid(IdempotencyToken token) =>
+        int conditions = transaction.Conditions.Length;
+        if (conditions > Transaction.MaxConditions)
+        {
+            throw new ArgumentException(
+                $"the transaction has {conditions} conditions, more than the limit of {Transaction.MaxConditions}"
+            );
+        }
+
+        if (transaction.IsSingleKey && operations != 1)
+        {
+            throw new ArgumentException($"a write of a single key has one operation, not {operations}");
+        }
+    }
+
+    private void CheckCondition(KeyCondition condition)
+    {
+        Check(condition.Key);
+        Check(condition.Value, contentType: null);
+        if (condition.Condition is null)
+        {
+            throw new ArgumentException("a condition is missing");
+        }
+
+        CheckVersions(condition.Condition);
+    }
+
+    private void CheckOperation(Write operation)
+    {
+        Check(operation.Key);
+        Check(operation.Value, operation.ContentType);
+        CheckVersions(operation.Condition);
+        if (operation.TimeToLive < TimeSpan.Zero || operation.TimeToLive > Write.MaxTimeToLive)
+        {
+            throw new ArgumentException($"the time to live takes 0 to {Write.MaxTimeToLive.TotalDays} days");
+        }
+    }
+
+    private static void CheckVersions(Condition? condition)
+    {
+        if (condition?.IfMatch is { Versions: null } || condition?.IfNoneMatch is { Versions: null })
+        {
+            throw new ArgumentException("a condition has no versions");
+        }
+    }
+
+    // Most transactions have one operation. The first comparison saves them the allocation of a set.
+    private static bool HasDuplicateKeys(Write[] operations) =>
+        operations.Length > 1 && operations.DistinctBy(static operation => operation.Key).Count() < operations.Length;
+
+    private bool IsValidRun(Command[] commands, Transaction run)
+    {
+        if (commands.Length == 0 || run.Operations.Length > 0)
+        {
+            return false;
+        }
+
+        if (run.IdempotencyToken is { IsShortLived: false })
+        {
+            return false;
+        }
+
+        return commands.All(IsValidWithParts) && run.KeyCount <= Command.MaxKeys + Transaction.MaxConditions;
+    }
+
+    // A command may have parts, but a part may not have parts of its own.
+    private bool IsValidWithParts(Command command)
+    {
+        if (!IsValidCommand(command))
+        {
+            return false;
+        }
+
+        return command.Parts is null || command.Parts.All(part => IsValidCommand(part) && part.Parts is null);
+    }
+
+    private bool IsValidCommand(Command? command)
+    {
+        if (command?.Arguments is null || command.Arguments.Length == 0 || command.Keys is null)
+        {
+            return false;
+        }
+
+        // An argument can be a key, which may be longer than the largest value.
+        return command.Arguments.All(argument => argument?.Length <= Math.Max(maxValueBytes, Command.MaxBytes))
+            && command.Keys.All(static key => key is not null && KeyRules.FindError(key) is null);
+    }
+
+    private static bool IsValidToken(IdempotencyToken token) =>
         InternalKeys.IsIdempotencyRecord(token.Key)
         && !token.Key.AsSpan(1).ContainsAnyExcept(HexDigits)
         && token.Fingerprint is { Length: FingerprintBytes };
-
-    private static string? FindError(Condition? condition) =>
-        condition is null or { IfMatch: null or { Versions: not null }, IfNoneMatch: null or { Versions: not null } }
-            ? null
-            : "a condition has no versions";
-
-    private static void ThrowIf(string? error)
-    {
-        if (error is not null)
-        {
-            throw new ArgumentException(error);
-        }
-    }
 }

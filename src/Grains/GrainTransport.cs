@@ -38,22 +38,31 @@ public sealed class GrainTransport : ITransport
     public IRegistry Registry { get; }
 
     /// <inheritdoc/>
-    public IPeer Peer(string node) =>
-        // Orleans would log an error for each call to a node that has left.
-        _members.Current.FindSilo(node)
-            is null
-            ? throw new NodeNotFoundException($"There is no live node '{node}'.")
-            : _peers.GetOrAdd(node, static (name, grains) => grains.GetGrain<IPeerGrain>(name), _grains);
+    public IPeer Peer(string node)
+    {
+        ThrowIfNotLive(node);
+        return _peers.GetOrAdd(node, static (name, grains) => grains.GetGrain<IPeerGrain>(name), _grains);
+    }
 
     /// <inheritdoc/>
-    public IPeer PeerThrough(string relay, string node) =>
-        _members.Current.FindSilo(relay) is null
-            ? throw new NodeNotFoundException($"There is no live node '{relay}'.")
-            : _grains.GetGrain<IRelayGrain>(RelayGrain.KeyOf(relay, node));
+    public IPeer PeerThrough(string relay, string node)
+    {
+        ThrowIfNotLive(relay);
+        return _grains.GetGrain<IRelayGrain>(RelayGrain.KeyOf(relay, node));
+    }
 
     /// <inheritdoc/>
     public void Multicast(ReadOnlySpan<byte> datagram) => _datagrams.Multicast(datagram);
 
     /// <inheritdoc/>
     public void Send(string node, ReadOnlySpan<byte> datagram) => _datagrams.Send(node, datagram);
+
+    // Without this check, Orleans would log an error for each call to a node that has left.
+    private void ThrowIfNotLive(string node)
+    {
+        if (_members.Current.FindSilo(node) is null)
+        {
+            throw new NodeNotFoundException($"There is no live node '{node}'.");
+        }
+    }
 }

@@ -8,17 +8,26 @@ internal static class HotKeyRanking
     /// <summary>Returns the keys with the most reads at all processes together.</summary>
     public static KeyStats[] Merge(IEnumerable<ProcessStats> processes)
     {
+        IEnumerable<KeyStats> ranking = processes
+            .SelectMany(static process => process.Keys)
+            .GroupBy(static key => key.Key, static key => key.Reads, StringComparer.Ordinal)
+            .Select(static reads => new KeyStats(reads.Key, reads.Sum()))
+            .OrderByDescending(static key => key.Reads)
+            .Take(ProcessStats.MaxKeys);
+        var top = new List<KeyStats>();
         int characters = 0;
-        return
-        [
-            .. processes
-                .SelectMany(static process => process.Keys)
-                .GroupBy(static key => key.Key, static key => key.Reads, StringComparer.Ordinal)
-                .Select(static reads => new KeyStats(reads.Key, reads.Sum()))
-                .OrderByDescending(static key => key.Reads)
-                .Take(ProcessStats.MaxKeys)
-                .TakeWhile(key => (characters += key.Key.Length) <= ProcessStats.MaxKeyCharacters),
-        ];
+        foreach (KeyStats key in ranking)
+        {
+            characters += key.Key.Length;
+            if (characters > ProcessStats.MaxKeyCharacters)
+            {
+                break;
+            }
+
+            top.Add(key);
+        }
+
+        return [.. top];
     }
 
     /// <summary>
@@ -36,12 +45,12 @@ internal static class HotKeyRanking
             ranks.Add(new RankHolders(from, to, holders.Take((from - 1)..to).Average()));
         }
 
-        // Keys that do not exist have a rank, but they are not among all keys.
-        int ranked = holders.Count(static nodes => nodes > 0);
-        if (allKeys > ranked)
+        // Clients also read keys that do not exist. Such a key has a rank but no holder, and allKeys does not count it.
+        int rankedKeys = holders.Count(static nodes => nodes > 0);
+        if (allKeys > rankedKeys)
         {
-            double others = Math.Max(0, allHeld - holders.Sum()) / (double)(allKeys - ranked);
-            ranks.Add(new RankHolders(holders.Length + 1, holders.Length + allKeys - ranked, others));
+            double averageOfOthers = Math.Max(0, allHeld - holders.Sum()) / (double)(allKeys - rankedKeys);
+            ranks.Add(new RankHolders(holders.Length + 1, holders.Length + allKeys - rankedKeys, averageOfOthers));
         }
 
         return [.. ranks];

@@ -13,7 +13,9 @@ using Orleans.Runtime.Placement;
 
 namespace Diststore.Grains;
 
-/// <summary>Runs the registry on one node of the cluster. Core decides, and the voters hold the view.</summary>
+/// <summary>
+/// Runs the registry on one node of the cluster. <see cref="MasterRegistry"/> decides, and the voters store the view.
+/// </summary>
 [GrainType(TypeName), Reentrant, KeepAlive, Immovable, RegistryPlacement]
 internal sealed partial class MasterRegistryGrain(
     IViewStorage views,
@@ -37,8 +39,8 @@ internal sealed partial class MasterRegistryGrain(
 
     public override Task OnActivateAsync(CancellationToken cancellationToken)
     {
-        var rules = new RegistrySettings(settings.MinInSync, settings.RestartGrace);
-        _registry = new MasterRegistry(views, transport, time, new Random(), logger, rules, events);
+        var registrySettings = new RegistrySettings(settings.MinInSync, settings.RestartGrace);
+        _registry = new MasterRegistry(views, transport, time, new Random(), logger, registrySettings, events);
 
         // The period begins when a tick ends, so ticks never overlap. Calls can run between their steps.
         this.RegisterGrainTimer(
@@ -56,7 +58,7 @@ internal sealed partial class MasterRegistryGrain(
 
     public override Task OnDeactivateAsync(DeactivationReason reason, CancellationToken cancellationToken)
     {
-        // Deactivation is normal at shutdown. The reason is a directory failure if the directory stops first.
+        // Deactivation is normal at shutdown. If the grain directory stops first, Orleans reports a directory failure.
         if (reason.ReasonCode is not (DeactivationReasonCode.ShuttingDown or DeactivationReasonCode.DirectoryFailure))
         {
             LogDeactivated(logger, reason.ReasonCode);

@@ -1,6 +1,5 @@
 using System.Collections.Frozen;
 using System.Net;
-using Diststore.Contracts;
 
 namespace Diststore.Grains;
 
@@ -23,13 +22,13 @@ public sealed class MemberSet
         var silos = new Dictionary<string, SiloAddress>(StringComparer.Ordinal);
         foreach (ClusterMember member in snapshot.Members.Values)
         {
-            if (
-                member.Status == SiloStatus.Active
-                && (
-                    !silos.TryGetValue(member.Name, out SiloAddress? known)
-                    || HasPrecedenceOver(member.SiloAddress, known)
-                )
-            )
+            if (member.Status != SiloStatus.Active)
+            {
+                continue;
+            }
+
+            SiloAddress? known = silos.GetValueOrDefault(member.Name);
+            if (known is null || HasPrecedenceOver(member.SiloAddress, known))
             {
                 silos[member.Name] = member.SiloAddress;
             }
@@ -41,16 +40,7 @@ public sealed class MemberSet
             silos[self] = local;
         }
 
-        DuplicateSilos =
-        [
-            .. snapshot
-                .Members.Values.Where(member =>
-                    member.Name == self
-                    && member.Status is SiloStatus.Active or SiloStatus.ShuttingDown or SiloStatus.Stopping
-                    && !member.SiloAddress.Endpoint.Equals(local.Endpoint)
-                )
-                .Select(static member => member.SiloAddress),
-        ];
+        DuplicateSilos = [.. snapshot.Members.Values.Where(IsDuplicate).Select(static member => member.SiloAddress)];
         Names = [.. silos.Keys.Order(StringComparer.Ordinal)];
         _silos = silos.ToFrozenDictionary(StringComparer.Ordinal);
         _endpoints = silos.ToFrozenDictionary(
@@ -61,6 +51,9 @@ public sealed class MemberSet
         _senders = _endpoints
             .DistinctBy(static pair => pair.Value)
             .ToFrozenDictionary(static pair => pair.Value, static pair => pair.Key);
+
+        bool IsDuplicate(ClusterMember member) =>
+            member.Name == self && IsActiveOrLeaving(member) && !member.SiloAddress.Endpoint.Equals(local.Endpoint);
     }
 
     /// <summary>The name of this node.</summary>
@@ -91,108 +84,36 @@ public sealed class MemberSet
     }
 
     /// <summary>Returns the silo of a live node, or <see langword="null"/>.</summary>
-    public SiloAddress? FindSilo(string name) =>
-        name.StartsWith(SiloPrefix)
-            ? Snapshot.Members.Keys.FirstOrDefault(silo => name.AsSpan(1).SequenceEqual(silo.ToParsableString()))
-            : _silos.GetValueOrDefault(name);
+    public SiloAddress? FindSilo(string name)
+    {
+        if (!name.StartsWith(SiloPrefix))
+        {
+            return _silos.GetValueOrDefault(name);
+        }
+
+        // The name is a key from KeyOf.
+        return Snapshot.Members.Keys.FirstOrDefault(silo => name.AsSpan(1).SequenceEqual(silo.ToParsableString()));
+    }
 
     /// <summary>
     /// Returns true if <paramref name="one"/> has precedence over another silo of the same name. At the same endpoint
     /// the later silo wins, because the other one is dead. Otherwise the earlier one wins, then the lower address.
     /// </summary>
-    public static bool HasPrecedenceOver(SiloAddress one, SiloAddress other) =>
-        one.Endpoint.Equals(other.Endpoint) ? one.Generation > other.Generation
-        : one.Generation != other.Generation ? one.Generation < other.Generation
-        : string.CompareOrdinal(one.Endpoint.ToString(), other.Endpoint.ToString()) < 0;
-}
-
-/// <summary>Provides the live nodes from the cluster's membership. A silo has its node's name. Thread-safe.</summary>
-/// <param name="membership">The silos.</param>
-/// <param name="local">This silo.</param>
-/// <param name="self">The name of this node.</param>
-public sealed class ClusterMembers(IClusterMembershipService membership, ILocalSiloDetails local, string self)
-{
-    private volatile MemberSet? _current; // of the latest snapshot; a race only creates it twice
-
-    /// <summary>The current live nodes.</summary>
-    public MemberSet Current
+    public static bool HasPrecedenceOver(SiloAddress one, SiloAddress other)
     {
-        get
+        if (one.Endpoint.Equals(other.Endpoint))
         {
-            ClusterMembershipSnapshot snapshot = membership.CurrentSnapshot;
-            MemberSet? current = _current;
-            if (current is null || !ReferenceEquals(current.Snapshot, snapshot))
-            {
-                current = new MemberSet(snapshot, self, local.SiloAddress);
-                _current = current;
-            }
-
-            return current;
-        }
-    }
-
-    /// <summary>Returns the members for clients. Nodes with the same membership version return the same list.</summary>
-    public MemberList List()
-    {
-        ClusterMembershipSnapshot snapshot = membership.CurrentSnapshot;
-        IEnumerable<Member> members = snapshot
-            .Members.Values.Where(static silo =>
-                silo.Status is SiloStatus.Active or SiloStatus.ShuttingDown or SiloStatus.Stopping
-            )
-            .GroupBy(static silo => silo.Name, StringComparer.Ordinal)
-            .Select(static silos =>
-                (
-                    Name: silos.Key,
-                    Silo: silos
-                        .OrderByDescending(static silo => silo.Status == SiloStatus.Active)
-                        .ThenBy(
-                            static silo => silo.SiloAddress,
-                            Comparer<SiloAddress>.Create(
-                                static (one, other) =>
-                                    one.Equals(other) ? 0
-                                    : MemberSet.HasPrecedenceOver(one, other) ? -1
-                                    : 1
-                            )
-                        )
-                        .First()
-                )
-            )
-            .Select(static node => new Member(
-                node.Name,
-                node.Silo.SiloAddress.ToParsableString(),
-                node.Silo.Status != SiloStatus.Active
-            ));
-        return new MemberList(snapshot.Version.Value, [.. members]);
-    }
-
-    /// <summary>
-    /// Returns the members after a change since the version <paramref name="known"/>, or after a timeout.
-    /// </summary>
-    public async Task<MemberList> WaitAsync(long known, TimeSpan timeout)
-    {
-        if (membership.CurrentSnapshot.Version.Value <= known && timeout > TimeSpan.Zero)
-        {
-            using var deadline = new CancellationTokenSource(
-                timeout < INodeGrain.MaxMembersWait ? timeout : INodeGrain.MaxMembersWait
-            );
-            try
-            {
-                await foreach (
-                    ClusterMembershipSnapshot snapshot in membership.MembershipUpdates.WithCancellation(deadline.Token)
-                )
-                {
-                    if (snapshot.Version.Value > known)
-                    {
-                        break;
-                    }
-                }
-            }
-            catch (OperationCanceledException) when (deadline.IsCancellationRequested)
-            {
-                // No change within the timeout.
-            }
+            return one.Generation > other.Generation;
         }
 
-        return List();
+        if (one.Generation != other.Generation)
+        {
+            return one.Generation < other.Generation;
+        }
+
+        return string.CompareOrdinal(one.Endpoint.ToString(), other.Endpoint.ToString()) < 0;
     }
+
+    internal static bool IsActiveOrLeaving(ClusterMember member) =>
+        member.Status is SiloStatus.Active or SiloStatus.ShuttingDown or SiloStatus.Stopping;
 }

@@ -13,23 +13,25 @@ using Orleans.Placement;
 
 namespace Diststore.Grains;
 
-/// <summary>Makes the silo's node callable from the whole cluster. Has no state.</summary>
+/// <summary>
+/// Holds a <see cref="Node"/>, and so the node's local cache, and makes it callable from the whole cluster. There is
+/// one such grain per node. A local hit needs no grain call, because the HTTP and Redis servers in the node's process
+/// hold the same <see cref="Node"/> object, and read its thread-safe cache directly.
+/// </summary>
+/// <remarks>
+/// The grain's key is the node's name, and it runs in that node's silo. Other nodes and gateways call it.
+/// </remarks>
 [Reentrant, Immovable, KeepAlive, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed class NodeGrain(
     Node node,
     ClusterMembers members,
     GatewayRequests requests,
     ClusterMonitor monitor,
-    IClusterStats activity,
+    IClusterStats stats,
     EventLog eventLog,
     ClusterEvents clusterEvents
 ) : Grain, INodeGrain, IPeerGrain, IStatsGrain
 {
-    // A gateway calls another node after this exception.
-    private Node Serving => node.IsStopping ? throw Stopping : node;
-
-    private NodeNotFoundException Stopping => new($"{node.Name} is shutting down");
-
     public Task<ReadResult?[]> TryGetManyAsync(string[] keys)
     {
         GatewayRequests.Check(keys, BatchLimits.MaxRequests);
@@ -37,56 +39,66 @@ internal sealed class NodeGrain(
     }
 
     public Task<GatewayInvalidationReply?> GetGatewayInvalidationsAsync(GatewayInvalidationRequest request) =>
-        Serving.GetInvalidationsAsync(request).AsTask();
+        ServingNode().GetInvalidationsAsync(request).AsTask();
 
     public Task<ReadResult> GetAsync(string key, ReadOptions options)
     {
         GatewayRequests.Check(key);
-        return Serving.GetAsync(key, options).AsTask();
+        return ServingNode().GetAsync(key, options).AsTask();
     }
 
     public Task<ReadResult[]> GetManyAsync(MultiGetRequest query)
     {
         GatewayRequests.Check(query.Keys, BatchLimits.MaxRequests);
-        return Serving.GetManyAsync(query).AsTask();
+        return ServingNode().GetManyAsync(query).AsTask();
     }
 
     public Task<SnapshotReply> BeginSnapshotAsync(MultiGetRequest query)
     {
         GatewayRequests.Check(query.Keys, MultiGetRequest.MaxKeys);
-        return Serving.BeginSnapshotAsync(query);
+        return ServingNode().BeginSnapshotAsync(query);
     }
 
     public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken)
     {
-        WriteResult result = await Serving.WriteAsync(requests.Check(transaction), cancellationToken);
-        return result.Outcome == WriteOutcome.Unavailable && node.IsStopping ? throw Stopping : result;
+        WriteResult result = await ServingNode().WriteAsync(requests.Check(transaction), cancellationToken);
+        if (result.Outcome == WriteOutcome.Unavailable)
+        {
+            ThrowIfStopping();
+        }
+
+        return result;
     }
 
     public Task<MessageReply> ExchangeAsync(MessageRequest request)
     {
         GatewayRequests.Check(request);
-        return Serving.ExchangeAsync(request).AsTask();
+        return ServingNode().ExchangeAsync(request).AsTask();
     }
 
     public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) => node.ExchangeOnPrimaryAsync(request);
 
-    public Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request) => Serving.DeleteAsync(request).AsTask();
+    public Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request) => ServingNode().DeleteAsync(request).AsTask();
 
     public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
         node.DeletePrefixPageAsync(request);
 
-    public Task<ChangesResult> ReadChangesAsync(ChangesQuery query) => Serving.ReadChangesAsync(query).AsTask();
+    public Task<ChangesResult> ReadChangesAsync(ChangesQuery query) => ServingNode().ReadChangesAsync(query).AsTask();
 
-    public Task<ListResult> ListAsync(ListQuery query) => Serving.ListAsync(query).AsTask();
+    public Task<ListResult> ListAsync(ListQuery query) => ServingNode().ListAsync(query).AsTask();
 
-    public Task<BackupStart> StartBackupOfAMasterAsync() => ((INodeAccess)Serving).StartBackupAsync().AsTask();
+    public Task<BackupStart> StartBackupOfAMasterAsync()
+    {
+        // Through INodeAccess, the node chooses a master. Its method for IPeer would back up its own store.
+        INodeAccess access = ServingNode();
+        return access.StartBackupAsync().AsTask();
+    }
 
-    public Task<ClusterStatus> GetStatusAsync() => Serving.GetStatusAsync().AsTask();
+    public Task<ClusterStatus> GetStatusAsync() => ServingNode().GetStatusAsync().AsTask();
 
-    public Task<ClusterStats> GetStatsAsync() => activity.GetStatsAsync();
+    public Task<ClusterStats> GetStatsAsync() => stats.GetStatsAsync();
 
-    public Task<HotKeys> GetHotKeysAsync() => activity.GetHotKeysAsync();
+    public Task<HotKeys> GetHotKeysAsync() => stats.GetHotKeysAsync();
 
     public Task ReportStatsAsync(Guid gateway, ProcessStats report)
     {
@@ -95,7 +107,7 @@ internal sealed class NodeGrain(
         return Task.CompletedTask;
     }
 
-    // On the thread pool, because this grain also replicates.
+    // On the thread pool, so that it does not delay the replication calls to this grain.
     public Task<NodeStats> ReadStatsAsync(bool withKeys) => Task.Run(() => monitor.ReadOwnAsync(withKeys));
 
     public Task<bool[]> HoldsAsync(string[] keys)
@@ -105,15 +117,16 @@ internal sealed class NodeGrain(
     }
 
     public Task<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss) =>
-        Serving.ForceElectionAsync(node, acceptsDataLoss).AsTask();
+        ServingNode().ForceElectionAsync(node, acceptsDataLoss).AsTask();
 
     public Task<RoleResult> MaintainAsync(string node, TimeSpan time) =>
-        Serving.StartMaintenanceAsync(node, time).AsTask();
+        ServingNode().StartMaintenanceAsync(node, time).AsTask();
 
-    public Task<EventList> GetEventsAsync(int limit) =>
-        node.IsStopping
-            ? throw Stopping
-            : clusterEvents.GetEventsAsync(Math.Clamp(limit, 1, IClusterEvents.MaxEvents)).AsTask();
+    public Task<EventList> GetEventsAsync(int limit)
+    {
+        ThrowIfStopping();
+        return clusterEvents.GetEventsAsync(Math.Clamp(limit, 1, IClusterEvents.MaxEvents)).AsTask();
+    }
 
     public Task ReportAsync(OperatorRequest request) => clusterEvents.ReportAsync(request).AsTask();
 
@@ -126,11 +139,11 @@ internal sealed class NodeGrain(
 
     public Task<EventPage> ReadEventsAsync(Guid log, long after) => Task.FromResult(eventLog.Read(log, after));
 
-    public async Task<MemberList> WaitForMembersAsync(long known, TimeSpan timeout) =>
-        await members.WaitAsync(known, timeout) with
-        {
-            Availability = node.Availability,
-        };
+    public async Task<MemberList> WaitForMembersAsync(long known, TimeSpan timeout)
+    {
+        MemberList list = await members.WaitAsync(known, timeout);
+        return list with { Availability = node.Availability };
+    }
 
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken) =>
         node.WriteOnPrimaryAsync(request, cancellationToken);
@@ -220,4 +233,20 @@ internal sealed class NodeGrain(
     }
 
     public Task<KeysResult> GetKeysAsync(string? after) => node.GetKeysAsync(after);
+
+    // Returns the node for a gateway's request, unless the node is stopping.
+    private Node ServingNode()
+    {
+        ThrowIfStopping();
+        return node;
+    }
+
+    // A gateway calls another node after this exception.
+    private void ThrowIfStopping()
+    {
+        if (node.IsStopping)
+        {
+            throw new NodeNotFoundException($"{node.Name} is shutting down");
+        }
+    }
 }

@@ -5,7 +5,7 @@ using Orleans.Runtime.Placement;
 
 namespace Diststore.Grains;
 
-/// <summary>Places the registry away from the primary if possible, so that one failure does not take both.</summary>
+/// <summary>Places the registry away from the primary if possible, so that one failure does not end both.</summary>
 [AttributeUsage(AttributeTargets.Class)]
 internal sealed class RegistryPlacementAttribute() : PlacementAttribute(new RegistryPlacement());
 
@@ -15,7 +15,7 @@ internal sealed class RegistryPlacement : PlacementStrategy;
 
 /// <summary>
 /// Picks the silo that a moving registry has chosen. A new registry starts on the other master, because any other node
-/// may be cut off from the primary. Without one, it starts on a random node, if possible not on the primary.
+/// may be cut off from the primary. Without another master, it starts on a random node, if possible not on the primary.
 /// </summary>
 internal sealed class RegistryPlacementDirector(Node node, ClusterMembers members) : IPlacementDirector
 {
@@ -33,14 +33,15 @@ internal sealed class RegistryPlacementDirector(Node node, ClusterMembers member
         }
 
         MasterView? view = node.KnownView;
-        if (view?.Other is { } master && current.FindSilo(master.Name) is { } other && silos.Contains(other))
+        SiloAddress? otherMaster = view?.Other is null ? null : current.FindSilo(view.Other.Name);
+        if (otherMaster is not null && silos.Contains(otherMaster))
         {
-            return Task.FromResult(other);
+            return Task.FromResult(otherMaster);
         }
 
         SiloAddress? primary = view is null ? null : current.FindSilo(view.Primary.Name);
         SiloAddress[] others = [.. silos.Where(silo => !silo.Equals(primary))];
-        SiloAddress[] choice = others.Length > 0 ? others : silos;
-        return Task.FromResult(choice[Random.Shared.Next(choice.Length)]);
+        SiloAddress[] candidates = others.Length > 0 ? others : silos;
+        return Task.FromResult(candidates[Random.Shared.Next(candidates.Length)]);
     }
 }

@@ -10,15 +10,16 @@ using Orleans.Placement;
 namespace Diststore.Grains;
 
 /// <summary>
-/// Passes the calls of nodes that are cut off from the primary on to it. It runs in the silo of the relay. It calls the
-/// transport and not its own node, so no call passes two relays. The callers limit their calls. Has no state.
+/// Forwards calls to the primary, for nodes that cannot reach it directly. It runs in the silo of the relay. It calls
+/// the transport and not its own node, so no call passes two relays. It has no limits of its own, because the callers
+/// limit their calls. Has no state.
 /// </summary>
 [GrainType(TypeName), Reentrant, Immovable, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed class RelayGrain(ITransport transport) : Grain, IRelayGrain
 {
     private const string TypeName = "diststore-relay";
 
-    // No name of a node has it.
+    // Separates the relay from the target in the grain's key. A node's name cannot contain this character.
     private const char Separator = '>';
 
     public static GrainType Type { get; } = GrainType.Create(TypeName);

@@ -6,6 +6,9 @@ namespace Diststore.Core.Nodes;
 /// <summary>Runs the requests of users, and counts them so that a stop can wait for them. Thread-safe.</summary>
 internal sealed class ActiveRequests(NodeContext context)
 {
+    /// <summary>The error text for a request that arrives after the node has stopped.</summary>
+    public const string StoppedMessage = "this node has stopped serving; try another node";
+
     private int _count;
 
     /// <summary>Counts a request that runs on the caller's thread, until <see cref="End"/>.</summary>
@@ -24,10 +27,11 @@ internal sealed class ActiveRequests(NodeContext context)
         {
             return await context.OnSchedulerAsync(request).WaitAsync(cancellationToken);
         }
-        catch (Exception e)
-            when (e is StoreFailedException
-                || (e is OperationCanceledException && context.Stopping.IsCancellationRequested)
-            )
+        catch (StoreFailedException)
+        {
+            return whenStopped;
+        }
+        catch (OperationCanceledException) when (context.Stopping.IsCancellationRequested)
         {
             return whenStopped;
         }
@@ -37,7 +41,7 @@ internal sealed class ActiveRequests(NodeContext context)
         }
     }
 
-    /// <summary>Waits until no request is in progress, at most for a time. Node scheduler only.</summary>
+    /// <summary>Waits until no request is in progress, or until the timeout. Node scheduler only.</summary>
     public async Task DrainAsync(TimeSpan timeout)
     {
         long started = context.Time.GetTimestamp();

@@ -31,7 +31,7 @@ internal sealed class ClusterJoin(NodeContext context)
                 state.View is not null && state.View.InSyncSet.All(master => master.StoreId == context.Self.StoreId);
             if (wasAlone && state.Last == LogPosition.Zero)
             {
-                await ForgetAsync(state);
+                await ForgetClusterAsync(state);
             }
 
             return null;
@@ -44,15 +44,21 @@ internal sealed class ClusterJoin(NodeContext context)
 
         if (state.Entries > 0 || state.Pending.Count > 0)
         {
-            string former = state.View is { } remembered
-                ? $"last written under the primary {remembered.Primary.Name}"
-                : "restored from a backup, or chosen as the source of a new cluster";
-            return $"its data ({state.Entries} {(state.Entries == 1 ? "key" : "keys")}, {former}) belongs to another cluster; "
-                + $"the primary of this cluster is {view.Primary.Name}";
+            return DescribeForeignData(state, view);
         }
 
-        await ForgetAsync(state);
+        await ForgetClusterAsync(state);
         return null;
+    }
+
+    private static string DescribeForeignData(StoreState state, MasterView view)
+    {
+        string unit = state.Entries == 1 ? "key" : "keys";
+        string origin = state.View is { } remembered
+            ? $"last written under the primary {remembered.Primary.Name}"
+            : "restored from a backup, or chosen as the source of a new cluster";
+        return $"its data ({state.Entries} {unit}, {origin}) belongs to another cluster; "
+            + $"the primary of this cluster is {view.Primary.Name}";
     }
 
     private async Task<MasterView?> ReadViewAsync()
@@ -86,7 +92,7 @@ internal sealed class ClusterJoin(NodeContext context)
 
     // The store may still hold tombstones and internal rows. A full sync with one empty page removes them.
     // If the store adopts a view meanwhile, the node belongs to that cluster and the store refuses the remaining steps.
-    private async Task ForgetAsync(StoreState former)
+    private async Task ForgetClusterAsync(StoreState former)
     {
         IStore store = context.Store;
         context.Log.ForgettingCluster(former.View);
@@ -94,7 +100,11 @@ internal sealed class ClusterJoin(NodeContext context)
         {
             await store.StartSyncAsync(former.HighestEpoch, SyncKind.Full, Guid.Empty);
             var emptyPage = new KeyPage([], HasMore: false, LogPosition.Zero, CompactedThrough: 0);
-            while (await store.WritePageAsync(former.HighestEpoch, after: null, emptyPage) == PageOutcome.Partial) { }
+            PageOutcome outcome;
+            do
+            {
+                outcome = await store.WritePageAsync(former.HighestEpoch, after: null, emptyPage);
+            } while (outcome == PageOutcome.Partial);
         }
 
         await store.ForgetViewAsync(former.HighestEpoch, Guid.Empty);

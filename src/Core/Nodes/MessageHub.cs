@@ -1,6 +1,7 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
 using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes;
@@ -12,14 +13,14 @@ namespace Diststore.Core.Nodes;
 /// </summary>
 internal sealed class MessageHub(NodeContext context, RoleManager roleManager, PrimaryLocator locator)
 {
-    /// <summary>The bytes of the messages that some link has not confirmed. Further ones are refused.</summary>
+    /// <summary>Limits the bytes of messages that some link has not confirmed. Further messages are refused.</summary>
     public const int MaxBytes = 16 << 20;
 
-    /// <summary>The number of links, and of remembered publishers.</summary>
+    /// <summary>Limits the number of links, and of remembered publishers.</summary>
     public const int MaxProcesses = 4096;
 
     /// <summary>
-    /// The time after which a link that is not polled is closed. Until then it holds up all publishers.
+    /// The time after which a link that is not polled is closed. Until then it delays all publishers.
     /// </summary>
     public static readonly TimeSpan MaxSilence = TimeSpan.FromSeconds(1);
 
@@ -28,59 +29,51 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
 
     private static readonly TimeSpan PollWait = TimeSpan.FromMilliseconds(500);
 
-    // A publisher then gets the receivers so far.
+    // After this time a publisher gets its reply, which counts only the receivers that were confirmed until then.
     private static readonly TimeSpan PublishWait = MaxSilence + TimeSpan.FromMilliseconds(400);
 
     private static readonly MessageReply Done = new(MessageOutcome.Done);
 
     private readonly Dictionary<Guid, Link> _links = [];
 
-    // The highest number of each, unless it is 0; the oldest first.
+    // The highest MessageRequest.Number of each publisher, if it is above 0. The oldest publisher comes first.
     private readonly OrderedDictionary<Guid, long> _publishers = [];
-    private long _bytes;
+    private long _unconfirmedBytes;
 
     /// <summary>
-    /// Closes all links if this node is not the primary. Another one may have passed messages on meanwhile.
+    /// Closes all links if this node is not the primary. Another primary may have passed messages on meanwhile.
     /// </summary>
     public void OnViewEntered()
     {
         if (roleManager.Primary is null)
         {
-            Array.ForEach([.. _links.Keys], Close);
+            foreach (Guid id in _links.Keys.ToArray())
+            {
+                Close(id);
+            }
         }
     }
 
     /// <summary>Sends a request of this process to the primary.</summary>
-    public async Task<MessageReply> SendAsync(MessageRequest request) =>
-        await locator.CallPrimaryAsync<MessageReply>(async view =>
-        {
-            MessageReply? reply = roleManager.Primary is not null
-                ? await HandleAsync(request)
-                : await context.CallAsync(
-                    view.Primary.Name,
-                    peer => peer.ExchangeOnPrimaryAsync(request),
-                    PublishWait + context.Settings.ReplyTimeout
-                );
-            if (reply is null && !request.IsRepeatable)
-            {
-                locator.OnPrimaryFailed(view, null);
-                return new MessageReply(MessageOutcome.Unknown);
-            }
-
-            return reply is null or { Outcome: MessageOutcome.Unavailable }
-                ? PrimaryAttempt<MessageReply>.Failed(reply?.View)
-                : reply;
-        }) ?? new MessageReply(MessageOutcome.Unavailable);
+    public async Task<MessageReply> SendAsync(MessageRequest request)
+    {
+        MessageReply? reply = await locator.CallPrimaryAsync<MessageReply>(view => SendOnceAsync(view, request));
+        return reply ?? new MessageReply(MessageOutcome.Unavailable);
+    }
 
     /// <summary>Handles a request, on the primary.</summary>
     public async Task<MessageReply> HandleAsync(MessageRequest request)
     {
         Link? link = _links.GetValueOrDefault(request.Id);
-        link?.Polls += 1;
+        if (link is not null)
+        {
+            link.ActivePolls++;
+        }
+
         try
         {
-            // Otherwise a primary that is cut off would keep its own subscribers, while they miss the messages of all
-            // others.
+            // A primary that is cut off must refuse. Otherwise its subscribers would stay connected, and would miss the
+            // messages that the new primary passes on.
             if (roleManager.Primary is not { } primary || !await primary.Verifier.IsCurrentAsync(MaxSilence))
             {
                 return new MessageReply(MessageOutcome.Unavailable, View: roleManager.Views.Newest);
@@ -93,7 +86,12 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
                 case MessageRequestKind.Join:
                     return Join();
                 case MessageRequestKind.Poll:
-                    return link is null ? new MessageReply(MessageOutcome.Gap) : await PollAsync(link, request);
+                    if (link is null)
+                    {
+                        return new MessageReply(MessageOutcome.Gap);
+                    }
+
+                    return await PollAsync(link, request);
                 default:
                     Close(request.Id);
                     return Done;
@@ -101,27 +99,67 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         }
         finally
         {
-            link?.Polls -= 1;
-            link?.PolledAt = context.Time.GetTimestamp();
+            if (link is not null)
+            {
+                link.ActivePolls--;
+                link.PolledAt = context.Time.GetTimestamp();
+            }
         }
+    }
+
+    private async Task<PrimaryAttempt<MessageReply>> SendOnceAsync(MasterView view, MessageRequest request)
+    {
+        MessageReply? reply;
+        if (roleManager.Primary is not null)
+        {
+            reply = await HandleAsync(request);
+        }
+        else
+        {
+            TimeSpan timeout = PublishWait + context.Settings.ReplyTimeout;
+            reply = await context.CallAsync(view.Primary.Name, peer => peer.ExchangeOnPrimaryAsync(request), timeout);
+        }
+
+        if (reply is null && !request.IsRepeatable)
+        {
+            locator.OnPrimaryFailed(view, repliedView: null);
+            return new MessageReply(MessageOutcome.Unknown);
+        }
+
+        if (reply is null || reply.Outcome == MessageOutcome.Unavailable)
+        {
+            return PrimaryAttempt<MessageReply>.Failed(reply?.View);
+        }
+
+        return reply;
     }
 
     private MessageReply Join()
     {
         CloseSilentLinks();
         Guid id = RandomIds.Create(context.Random);
-        return _links.Count < MaxProcesses && _links.TryAdd(id, new Link { PolledAt = context.Time.GetTimestamp() })
-            ? Done with
-            {
-                Link = id,
-            }
-            : new MessageReply(MessageOutcome.Refused);
+        if (_links.Count >= MaxProcesses)
+        {
+            return new MessageReply(MessageOutcome.Refused);
+        }
+
+        var link = new Link { PolledAt = context.Time.GetTimestamp() };
+        if (!_links.TryAdd(id, link))
+        {
+            return new MessageReply(MessageOutcome.Refused);
+        }
+
+        return Done with
+        {
+            Link = id,
+        };
     }
 
     private async Task<MessageReply> PublishAsync(MessageRequest request)
     {
         var delivery = new Delivery(request.Messages ?? []);
-        if (request.Number < _publishers.GetValueOrDefault(request.Id) || _bytes + delivery.Bytes > MaxBytes)
+        bool isLate = request.Number < _publishers.GetValueOrDefault(request.Id);
+        if (isLate || _unconfirmedBytes + delivery.Bytes > MaxBytes)
         {
             return new MessageReply(MessageOutcome.Refused);
         }
@@ -139,15 +177,23 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         CloseSilentLinks();
         if (delivery.Messages.Length > 0 && _links.Count > 0)
         {
-            // A woken poll can go on at once, so all links get the messages first.
             Link[] links = [.. _links.Values];
-            (_bytes, delivery.Links) = (_bytes + delivery.Bytes, links.Length);
-            Array.ForEach(links, link => link.Waiting.Enqueue(delivery));
-            Array.ForEach(links, static link => link.Changed.NotifyAll());
+            _unconfirmedBytes += delivery.Bytes;
+            delivery.UnconfirmedLinks = links.Length;
+            foreach (Link link in links)
+            {
+                link.Waiting.Enqueue(delivery);
+            }
+
+            // Wake the polls only after all links have the messages, because a woken poll can continue at once.
+            foreach (Link link in links)
+            {
+                link.Changed.NotifyAll();
+            }
         }
 
         long began = context.Time.GetTimestamp();
-        while (delivery.Links > 0 && context.Time.GetElapsedTime(began) < PublishWait)
+        while (delivery.UnconfirmedLinks > 0 && context.Time.GetElapsedTime(began) < PublishWait)
         {
             await delivery.Confirmed.WaitAsync(MaxSilence / 5, context.Time, context.Stopping);
             CloseSilentLinks();
@@ -174,8 +220,10 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
             await link.Changed.WaitAsync(PollWait, context.Time, context.Stopping);
         }
 
-        // A late poll must not take messages, because its reply is no longer awaited.
-        if (!_links.ContainsKey(request.Id) || request.Number != link.Number - (link.Sent.Count > 0 ? 1 : 0))
+        // While the last reply is unconfirmed, only a repetition of its poll is valid. A late poll must not take
+        // messages, because its sender no longer waits for the reply.
+        long expectedNumber = link.Sent.Count > 0 ? link.Number - 1 : link.Number;
+        if (!_links.ContainsKey(request.Id) || request.Number != expectedNumber)
         {
             return new MessageReply(MessageOutcome.Gap);
         }
@@ -183,24 +231,24 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         if (link.Sent.Count == 0 && link.Waiting.Count > 0)
         {
             link.Number++;
-            for (
-                int bytes = 0;
-                bytes < MaxReplyBytes && link.Waiting.TryDequeue(out Delivery? next);
-                bytes += next.Bytes
-            )
+            int bytes = 0;
+            while (bytes < MaxReplyBytes && link.Waiting.TryDequeue(out Delivery? next))
             {
                 link.Sent.Add(next);
+                bytes += next.Bytes;
             }
         }
 
-        return link.Sent.Count == 0
-            ? Done
-            : Done with
-            {
-                Messages = [.. link.Sent.SelectMany(static delivery => delivery.Messages)],
-            };
+        if (link.Sent.Count == 0)
+        {
+            return Done;
+        }
+
+        Message[] messages = [.. link.Sent.SelectMany(static delivery => delivery.Messages)];
+        return Done with { Messages = messages };
     }
 
+    // Records that one link is done with these deliveries. The receivers are its counts for their messages, in order.
     private void Confirm(Delivery[] deliveries, int[] receivers)
     {
         int next = 0;
@@ -208,35 +256,39 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         {
             for (int i = 0; i < delivery.Receivers.Length && next < receivers.Length; i++)
             {
-                delivery.Receivers[i] += receivers[next++];
+                delivery.Receivers[i] += receivers[next];
+                next++;
             }
 
-            if (--delivery.Links == 0)
+            delivery.UnconfirmedLinks--;
+            if (delivery.UnconfirmedLinks == 0)
             {
-                _bytes -= delivery.Bytes;
+                _unconfirmedBytes -= delivery.Bytes;
                 delivery.Confirmed.NotifyAll();
             }
         }
     }
 
-    private void CloseSilentLinks() =>
-        Array.ForEach(
-            [
-                .. _links
-                    .Where(one => one.Value.Polls == 0 && context.Time.GetElapsedTime(one.Value.PolledAt) > MaxSilence)
-                    .Select(static one => one.Key),
-            ],
-            Close
-        );
+    private void CloseSilentLinks()
+    {
+        Guid[] silent = [.. _links.Keys.Where(id => IsSilent(_links[id]))];
+        foreach (Guid id in silent)
+        {
+            Close(id);
+        }
+    }
+
+    private bool IsSilent(Link link) =>
+        link.ActivePolls == 0 && context.Time.GetElapsedTime(link.PolledAt) > MaxSilence;
 
     private void Close(Guid id)
     {
         if (_links.Remove(id, out Link? link))
         {
-            Delivery[] open = [.. link.Sent, .. link.Waiting];
+            Delivery[] unconfirmed = [.. link.Sent, .. link.Waiting];
             link.Sent.Clear();
             link.Waiting.Clear();
-            Confirm(open, []);
+            Confirm(unconfirmed, receivers: []);
             link.Changed.NotifyAll();
         }
     }
@@ -250,12 +302,13 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
 
         public AsyncCondition Changed { get; } = new();
 
+        /// <summary>The number of the last reply that had messages.</summary>
         public long Number { get; set; }
 
         /// <summary>The number of polls in progress.</summary>
-        public int Polls { get; set; }
+        public int ActivePolls { get; set; }
 
-        /// <summary>The timestamp at which the last one ended.</summary>
+        /// <summary>The timestamp at which the last poll ended.</summary>
         public long PolledAt { get; set; }
     }
 
@@ -271,6 +324,6 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         public AsyncCondition Confirmed { get; } = new();
 
         /// <summary>The number of links that have not confirmed it.</summary>
-        public int Links { get; set; }
+        public int UnconfirmedLinks { get; set; }
     }
 }

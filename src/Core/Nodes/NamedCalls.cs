@@ -1,10 +1,12 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes;
 
-/// <summary>Calls the node that a user has named: this one or another. Thread-safe.</summary>
+/// <summary>Calls the node that a user has named. Without a name it calls this node. Thread-safe.</summary>
 internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answerTimeout)
 {
     private const int MaxRunning = 4;
@@ -13,14 +15,106 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
     // Node scheduler only.
     private readonly ConcurrencyLimiter _slots = new(MaxRunning, MaxWaiting, answerTimeout / 2, context.Time);
 
-    /// <summary>Runs a request on the named node, or with null on this one. A failure has an unknown outcome.</summary>
-    public async Task<(CallOutcome Outcome, T? Result)> CallAsync<T>(
+    private enum CallOutcome
+    {
+        Answered,
+        NoSuchNode,
+        NoAnswer,
+    }
+
+    private string Name => context.Settings.Name;
+
+    /// <summary>Asks a node to give up its role.</summary>
+    public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken)
+    {
+        (CallOutcome outcome, RoleResult? result) = await CallAsync(
+            node,
+            static peer => peer.StepDownAsync(),
+            cancellationToken
+        );
+        if (outcome == CallOutcome.NoSuchNode)
+        {
+            return new RoleResult(RoleOutcome.UnknownNode, Name, NoSuchNode(node));
+        }
+
+        return result
+            ?? new RoleResult(RoleOutcome.Unavailable, Name, $"{node} did not answer; check the cluster status");
+    }
+
+    /// <summary>Reads a key that a node holds.</summary>
+    public async ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken)
+    {
+        (CallOutcome outcome, ReadResult result) = await CallAsync(
+            node,
+            peer => peer.GetLocalAsync(key),
+            cancellationToken
+        );
+        return outcome switch
+        {
+            CallOutcome.Answered => result,
+            CallOutcome.NoSuchNode => new ReadResult(ReadOutcome.UnknownNode, Entry: null, Name, NoSuchNode(node)),
+            _ => new ReadResult(ReadOutcome.Unavailable, Entry: null, Name, $"{node} does not answer"),
+        };
+    }
+
+    /// <summary>Writes or deletes a local-only entry of a node.</summary>
+    public async ValueTask<WriteResult> WriteAsync(
+        string? node,
+        Func<IPeer, Task<WriteResult>> write,
+        CancellationToken cancellationToken
+    )
+    {
+        (CallOutcome outcome, WriteResult result) = await CallAsync(node, write, cancellationToken);
+        return outcome switch
+        {
+            CallOutcome.Answered => result,
+            CallOutcome.NoSuchNode => new WriteResult(
+                WriteOutcome.UnknownNode,
+                Version: default,
+                Name,
+                NoSuchNode(node)
+            ),
+            _ => new WriteResult(WriteOutcome.Unknown, Version: default, Name, $"{node} did not answer"),
+        };
+    }
+
+    /// <summary>Lists a page of the keys that a node holds.</summary>
+    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellationToken)
+    {
+        (CallOutcome outcome, KeysResult? result) = await CallAsync(
+            node,
+            peer => peer.GetKeysAsync(after),
+            cancellationToken
+        );
+        if (outcome == CallOutcome.NoSuchNode)
+        {
+            return new KeysResult(KeysOutcome.UnknownNode, Keys: [], Next: null, Name, NoSuchNode(node));
+        }
+
+        return result ?? new KeysResult(KeysOutcome.Unavailable, Keys: [], Next: null, Name, $"{node} does not answer");
+    }
+
+    /// <summary>Reads the next part of a backup that a node has started.</summary>
+    public async ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellationToken)
+    {
+        (_, BackupPart? part) = await CallAsync(node, peer => peer.ReadBackupAsync(id), cancellationToken);
+        return part ?? new BackupPart(Bytes: null);
+    }
+
+    /// <summary>Ends a backup that a node has started.</summary>
+    public async ValueTask EndBackupAsync(string node, Guid id) =>
+        await CallAsync(node, peer => peer.EndBackupAsync(id), CancellationToken.None);
+
+    private static string NoSuchNode(string? node) => $"no live node has the name {node}";
+
+    // After NoAnswer it is unknown whether the node has done the request.
+    private async Task<(CallOutcome Outcome, T? Result)> CallAsync<T>(
         string? node,
         Func<IPeer, Task<T>> request,
         CancellationToken cancellationToken
     )
     {
-        if (node is null || node == context.Settings.Name)
+        if (node is null || node == Name)
         {
             return (CallOutcome.Answered, await request(self).WaitAsync(cancellationToken));
         }
@@ -53,7 +147,8 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
     // until it ends, even if the caller has cancelled.
     private async Task<T> CallLimitedAsync<T>(Func<Task<T>> call)
     {
-        if (!await context.OnSchedulerAsync(() => _slots.AcquireAsync().AsTask()))
+        bool hasSlot = await context.OnSchedulerAsync(() => _slots.AcquireAsync().AsTask());
+        if (!hasSlot)
         {
             throw new TimeoutException("too many calls to other nodes are in progress");
         }
@@ -71,12 +166,4 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
             });
         }
     }
-}
-
-/// <summary>The outcomes of a call to a named node.</summary>
-internal enum CallOutcome
-{
-    Answered = 0,
-    NoSuchNode = 1,
-    NoAnswer = 2,
 }

@@ -28,10 +28,12 @@ namespace Diststore.Core.Nodes;
 /// </remarks>
 public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 {
-    /// <summary>Reads of many keys that call other nodes. Each holds the values of one answer, and one fetch.</summary>
+    /// <summary>
+    /// Limits concurrent multi-gets that call other nodes. Each holds one response and one fetch in memory.
+    /// </summary>
     internal const int MaxMultiGets = 16;
 
-    private const string Stopped = "this node has stopped serving; try another node";
+    private const string StoppedMessage = ActiveRequests.StoppedMessage;
 
     private readonly NodeContext _context;
     private readonly ActiveRequests _requests; // thread-safe
@@ -40,15 +42,13 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     private readonly LocalLookup _localLookup; // thread-safe
     private readonly NodeKeys _keys; // thread-safe
     private readonly InvalidationPoller _poller;
-    private readonly LocalOnlyEntries _locals;
+    private readonly LocalOnlyEntries _localOnly;
     private readonly ClusterObserver _observer;
     private readonly FetchHandler _fetchHandler;
-    private readonly ReadPath _reads;
-    private readonly SharedVerification _verification; // thread-safe
+    private readonly ReadDispatcher _reads; // thread-safe
     private readonly ScanPath _scans;
     private readonly SnapshotSessions _snapshots;
     private readonly SnapshotPath _snapshotReads;
-    private readonly MultiGet _multiGet;
     private readonly WritePath _writes;
     private readonly PrefixDeletes _deletes;
     private readonly BackupSessions _backups;
@@ -57,8 +57,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     private readonly MutualRepair _repair;
     private readonly GatewayInvalidationFeed _gatewayFeed;
     private readonly MessageHub _messages;
-    private readonly NamedCalls _named; // thread-safe
-    private readonly RoleChanges _roles;
+    private readonly NamedCalls _namedCalls; // thread-safe
+    private readonly RoleChanges _roleChanges;
     private readonly StatusReporter _status;
     private volatile string? _notReadyReason = "the node is starting";
     private bool _hasFailed;
@@ -99,15 +99,15 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             Events = events ?? EventRecorder.None,
             Instruments = new NodeInstruments(settings.Name, meters),
             Self = new MasterId(settings.Name, store.Id, RandomIds.Create(random)),
-            Fail = reason => FailOnScheduler(() => OnFailure(reason)),
+            Fail = FailOnScheduler,
         };
         _requests = new ActiveRequests(_context);
         var channel = new DatagramChannel(settings.Name, settings.ClusterKeys, transport);
         var copies = new LocalCache(settings.CopiesMaxBytes, NodeSettings.CopiesTimeToLive, time);
 
-        // The parts call each other in cycles. These callbacks close them, and run only after this constructor.
-        _locals = new LocalOnlyEntries(_context) { OnReportNeeded = RefreshNow };
-        _roleManager = new RoleManager(_context, copies, _locals, channel.SendInvalidation)
+        // Some parts need a part that is created later. They get a callback, which runs only after this constructor.
+        _localOnly = new LocalOnlyEntries(_context) { OnReportNeeded = PollSoon };
+        _roleManager = new RoleManager(_context, copies, _localOnly, channel.SendInvalidation)
         {
             OnViewEntered = OnViewEntered,
             OnDataChanged = OnDataChanged,
@@ -115,7 +115,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _localLookup = new LocalLookup(_context, _roleManager, copies);
         _keys = new NodeKeys(_context, _roleManager, copies);
         var locator = new PrimaryLocator(_context, _roleManager.Views);
-        _observer = new ClusterObserver(_context, _roleManager.Views, locator, PingAsync);
+        _observer = new ClusterObserver(_context, _roleManager.Views, locator, PingMemberAsync);
         _poller = new InvalidationPoller(_context, _roleManager, locator);
         _gatewayFeed = new GatewayInvalidationFeed(_context, _roleManager, _poller);
         _messages = new MessageHub(_context, _roleManager, locator);
@@ -124,33 +124,32 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _datagrams = new DatagramReceiver(_context, channel, _roleManager, responder, queries, _gatewayFeed);
         _fetchHandler = new FetchHandler(_roleManager, _localLookup);
         var fetcher = new PeerFetcher(_context, _fetchHandler);
-        _reads = new ReadPath(_context, _roleManager, locator, _observer, queries, fetcher);
-        _verification = new SharedVerification(_context, _roleManager);
+        var readPath = new ReadPath(_context, _roleManager, locator, _observer, queries, fetcher);
         _scans = new ScanPath(_context, locator, _observer);
         _snapshots = new SnapshotSessions(_context, _roleManager);
-        var multiGets = new ConcurrencyLimiter(MaxMultiGets, MultiGet.MaxWaiting, settings.ReplyTimeout, time);
-        _snapshotReads = new SnapshotPath(_context, locator, _observer, _snapshots, multiGets);
-        _multiGet = new MultiGet(Name, multiGets);
+        var multiGetLimiter = new ConcurrencyLimiter(MaxMultiGets, MultiGet.MaxWaiting, settings.ReplyTimeout, time);
+        _snapshotReads = new SnapshotPath(_context, locator, _observer, _snapshots, multiGetLimiter);
+        var multiGet = new MultiGet(Name, multiGetLimiter);
+        _reads = new ReadDispatcher(
+            _context,
+            _roleManager,
+            _requests,
+            _localLookup,
+            _poller,
+            readPath,
+            _snapshotReads,
+            multiGet
+        );
         _backups = new BackupSessions(_context);
         _cleanup = new PeriodicCleanup(_context, _roleManager, copies);
         _versions = new VersionReader(_context, copies);
         _repair = new MutualRepair(_context, _roleManager.Views, _observer, _versions);
         _writes = new WritePath(_context, _roleManager, locator, _observer);
         _deletes = new PrefixDeletes(_context, _roleManager, locator, _observer, _poller, _writes.AnswerTimeout);
-        _named = new NamedCalls(_context, this, _writes.AnswerTimeout);
-        _roles = new RoleChanges(_context, _roleManager, _writes.AnswerTimeout);
-        _status = new StatusReporter(_context, _roleManager, copies, _observer, _roles);
-        if (_context.Instruments.Meter is { } meter)
-        {
-            new NodeGauges(meter, settings.Name).Observe(
-                this,
-                store,
-                settings.DataMaxBytes,
-                copies,
-                _roleManager,
-                settings.Voters
-            );
-        }
+        _namedCalls = new NamedCalls(_context, this, _writes.AnswerTimeout);
+        _roleChanges = new RoleChanges(_context, _roleManager, _writes.AnswerTimeout);
+        _status = new StatusReporter(_context, _roleManager, copies, _observer, _roleChanges);
+        RegisterGauges(store, copies);
     }
 
     /// <summary>Raised once when the node ends because of an error, for instance a failed store. Any thread.</summary>
@@ -163,14 +162,28 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public string Name => _context.Settings.Name;
 
     /// <inheritdoc/>
-    public string? NotReadyReason =>
-        _notReadyReason
-        ?? (_observer.IsIsolated ? "the node reaches no other node" : null)
-        ?? (
-            _roleManager.Views.ConflictingView is null
-                ? null
-                : "its data has another history than the masters' view; an operator must force an election"
-        );
+    public string? NotReadyReason
+    {
+        get
+        {
+            if (_notReadyReason is { } reason)
+            {
+                return reason;
+            }
+
+            if (_observer.IsIsolated)
+            {
+                return "the node reaches no other node";
+            }
+
+            if (_roleManager.Views.ConflictingView is not null)
+            {
+                return "its data has another history than the masters' view; an operator must force an election";
+            }
+
+            return null;
+        }
+    }
 
     /// <inheritdoc/>
     public Availability Availability => _observer.Now;
@@ -184,10 +197,10 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// <summary>The node's role. Any thread.</summary>
     public NodeRole Role => _roleManager.Role;
 
-    /// <summary>Whether the node is stopping. Gateways then call another one. Any thread.</summary>
-    public bool IsStopping => _roles.IsStopping;
+    /// <summary>True if the node is stopping. Gateways then call another one. Any thread.</summary>
+    public bool IsStopping => _roleChanges.IsStopping;
 
-    /// <summary>The reasons to doubt that the store is whole. Thread-safe.</summary>
+    /// <summary>The reasons to doubt that the store is intact. Thread-safe.</summary>
     internal IEnumerable<string> StoreWarnings => _roleManager.Scrubber.Warnings;
 
     /// <summary>
@@ -199,9 +212,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             ? learner.Progress.Estimate(primary.Keys, primary.Applied.Sequence)
             : null;
 
-    private ReadResult StoppedResult => new(ReadOutcome.Unavailable, null, Name, Stopped);
-
-    private RoleResult StoppedRoleResult => new(RoleOutcome.Unavailable, Name, Stopped);
+    private RoleResult StoppedRoleResult => new(RoleOutcome.Unavailable, Name, StoppedMessage);
 
     /// <summary>
     /// Checks that this node's data belongs to the cluster that it joins. Waits while the registry cannot be read. Call
@@ -211,24 +222,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<string?> JoinAsync() => _context.OnSchedulerAsync(new ClusterJoin(_context).RunAsync);
 
     /// <summary>Starts the node's background loops. Call it once, when the transport works.</summary>
-    public void Start() =>
-        _ = _context.OnSchedulerAsync(() =>
-        {
-            _notReadyReason = null;
-            _status.HasStarted = true;
-            if (_context.Store.State.View is { } stored)
-            {
-                _roleManager.Views.Adopt(stored);
-            }
-
-            _context.RunInBackground(_observer.RunAsync());
-            _context.RunInBackground(_poller.RunAsync());
-            _context.RunInBackground(_cleanup.RunAsync());
-            _context.RunInBackground(_cleanup.RunPurgeAsync());
-            _context.RunInBackground(_repair.RunAsync());
-            _context.RunInBackground(_roleManager.Scrubber.RunAsync());
-            return Task.FromResult(true);
-        });
+    public void Start() => _ = RunOnSchedulerAsync(StartLoops);
 
     /// <summary>
     /// Stops the node gracefully: rejects new requests, hands over its roles, drains requests for a limited time, ends
@@ -236,11 +230,11 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// </summary>
     public Task StopAsync()
     {
-        _roles.OnStopping();
+        _roleChanges.OnStopping();
         ReportStopping();
         return _context.OnSchedulerAsync(async () =>
         {
-            await _roles.TryLeaveMastersAsync();
+            await _roleChanges.TryLeaveMastersAsync();
             await _requests.DrainAsync(_writes.AnswerTimeout);
             _roleManager.Primary?.End();
             _context.Stop();
@@ -258,292 +252,102 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         string key,
         ReadOptions options = default,
         CancellationToken cancellationToken = default
-    )
+    ) => _reads.GetAsync(key, options, cancellationToken);
+
+    /// <inheritdoc/>
+    public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default)
     {
-        if (options.IsStrong)
-        {
-            return GetStrongAsync(key, options, cancellationToken);
-        }
+        var whenStopped = new WriteResult(WriteOutcome.Unavailable, Version: default, Name, StoppedMessage);
 
-        ValueTask<LookupResult> lookup = _localLookup.FindAsync(key);
-        if (!lookup.IsCompletedSuccessfully)
-        {
-            return new ValueTask<ReadResult>(AwaitLookupAsync(lookup, key, options, cancellationToken));
-        }
-
-        LookupResult found = lookup.Result;
-        return Hit(found, options) is { } hit
-            ? new ValueTask<ReadResult>(hit)
-            : new ValueTask<ReadResult>(ForwardReadAsync(key, options, ForwardingReason(found), cancellationToken));
+        // After a cancellation the caller still waits for the result, which says whether the write was done.
+        return ServeAsync(
+            () => _writes.WriteAsync(transaction, cancellationToken),
+            whenStopped,
+            CancellationToken.None
+        );
     }
 
     /// <inheritdoc/>
-    public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default) =>
-        new(
-            _requests.ServeAsync(
-                () => _writes.WriteAsync(transaction, cancellationToken),
-                new WriteResult(WriteOutcome.Unavailable, default, Name, Stopped),
-                CancellationToken.None
-            )
+    public ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellationToken = default)
+    {
+        var whenStopped = new PrefixDeleteResult(
+            WriteOutcome.Unavailable,
+            Deleted: 0,
+            HasMore: true,
+            Name,
+            StoppedMessage
         );
+        return ServeAsync(() => _deletes.DeleteAsync(asked), whenStopped, cancellationToken);
+    }
 
     /// <inheritdoc/>
-    public ValueTask<PrefixDeleteResult> DeleteAsync(
-        PrefixDelete asked,
-        CancellationToken cancellationToken = default
-    ) =>
-        new(
-            _requests.ServeAsync(
-                () => _deletes.DeleteAsync(asked),
-                new PrefixDeleteResult(WriteOutcome.Unavailable, 0, true, Name, Stopped),
-                cancellationToken
-            )
+    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
+    {
+        var whenStopped = new ListResult(
+            IsAvailable: false,
+            Keys: [],
+            Next: null,
+            Position: default,
+            Name,
+            StoppedMessage
         );
+        return ServeAsync(() => _scans.ListAsync(query, cancellationToken), whenStopped, cancellationToken);
+    }
 
     /// <inheritdoc/>
-    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
-        new(
-            _requests.ServeAsync(
-                () => _scans.ListAsync(query, cancellationToken),
-                new ListResult(false, [], null, default, Name, Stopped),
-                cancellationToken
-            )
-        );
+    public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default)
+    {
+        var whenStopped = new ChangesResult(ChangesOutcome.Unavailable, [], Name, StoppedMessage);
+        return ServeAsync(() => _scans.ReadChangesAsync(query, cancellationToken), whenStopped, cancellationToken);
+    }
 
     /// <inheritdoc/>
-    public ValueTask<ChangesResult> ReadChangesAsync(
-        ChangesQuery query,
-        CancellationToken cancellationToken = default
-    ) =>
-        new(
-            _requests.ServeAsync(
-                () => _scans.ReadChangesAsync(query, cancellationToken),
-                new ChangesResult(ChangesOutcome.Unavailable, [], Name, Stopped),
-                cancellationToken
-            )
-        );
+    public ValueTask<MessageReply> ExchangeAsync(MessageRequest request)
+    {
+        var whenStopped = new MessageReply(MessageOutcome.Unknown);
+        return ServeAsync(() => _messages.SendAsync(request), whenStopped, CancellationToken.None);
+    }
 
     /// <inheritdoc/>
-    public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>
-        new(
-            _requests.ServeAsync(
-                () => _messages.SendAsync(request),
-                new MessageReply(MessageOutcome.Unknown),
-                CancellationToken.None
-            )
-        );
+    public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default)
+    {
+        var whenStopped = new BackupStart(BackupOutcome.Unavailable, Name, Guid.Empty);
+        return ServeAsync(_scans.StartBackupAsync, whenStopped, cancellationToken);
+    }
 
     /// <inheritdoc/>
-    public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default) =>
-        new(
-            _requests.ServeAsync(
-                _scans.StartBackupAsync,
-                new BackupStart(BackupOutcome.Unavailable, Name, default),
-                cancellationToken
-            )
-        );
+    public ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default)
+    {
+        var whenStopped = new ClusterStatus(Masters: null, Nodes: [], Name, Availability);
+        return ServeAsync(_status.CollectAsync, whenStopped, cancellationToken);
+    }
 
     /// <inheritdoc/>
-    public ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default) =>
-        new(
-            _requests.ServeAsync(
-                _status.CollectAsync,
-                new ClusterStatus(null, [], Name, Availability),
-                cancellationToken
-            )
-        );
-
-    /// <inheritdoc/>
-    public async ValueTask<MultiGetResult> ReadManyAsync(
+    public ValueTask<MultiGetResult> ReadManyAsync(
         MultiGetRequest query,
         CancellationToken cancellationToken = default
-    )
-    {
-        ArgumentNullException.ThrowIfNull(query);
-        return query.Options.IsStrong && query.Keys.Length > 0
-            ? await _requests.ServeAsync(
-                () => _snapshotReads.ReadAsync(query),
-                MultiGetResult.Failed(StoppedResult),
-                cancellationToken
-            )
-            : MultiGetResult.Of(
-                await GetManyAsync(query, MultiGetRequest.MaxValueBytes, cancellationToken),
-                Name,
-                query.Keys.Length
-            );
-    }
+    ) => _reads.ReadManyAsync(query, cancellationToken);
 
     /// <summary>
     /// Reads many keys for a gateway, each as <see cref="GetAsync"/> would. Returns the first results, at least one,
     /// that fit into one message. They carry the origin that the gateway needs to keep copies.
     /// </summary>
-    public async ValueTask<ReadResult[]> GetManyAsync(MultiGetRequest query)
-    {
-        ArgumentNullException.ThrowIfNull(query);
-        query = query with { Options = query.Options with { IncludesOrigin = true } };
-        ReadResult[] results = await GetManyAsync(query, BatchLimits.MaxResponseBytes, CancellationToken.None);
-        return results[
-            ..MultiGetResult.Fit(results.Select(static result => result.Entry), BatchLimits.MaxResponseBytes)
-        ];
-    }
+    public ValueTask<ReadResult[]> GetManyAsync(MultiGetRequest query) => _reads.GetManyForGatewayAsync(query);
 
     /// <summary>Reads many keys for a gateway from one state. The gateway fetches the other parts itself.</summary>
-    public Task<SnapshotReply> BeginSnapshotAsync(MultiGetRequest query) =>
-        _requests.ServeAsync(
-            () => _snapshotReads.BeginAsync(query),
-            SnapshotReply.Without(SnapshotStatus.Unknown, Name),
-            CancellationToken.None
-        );
+    public Task<SnapshotReply> BeginSnapshotAsync(MultiGetRequest query)
+    {
+        SnapshotReply whenStopped = SnapshotReply.Without(SnapshotStatus.Unknown, Name);
+        return _requests.ServeAsync(() => _snapshotReads.BeginAsync(query), whenStopped, CancellationToken.None);
+    }
 
     /// <summary>
     /// Finds replicated keys on this node without any call. Results end at <paramref name="maxBytes"/>, after at least
     /// one. <see langword="null"/> stands for a key that is missing, too old, or beyond that limit. Thread-safe; takes
     /// no lock.
     /// </summary>
-    public async ValueTask<ReadResult?[]> FindManyLocallyAsync(IReadOnlyList<string> keys, long maxBytes)
-    {
-        ArgumentNullException.ThrowIfNull(keys);
-        IReadOnlyList<LookupResult> found = await _localLookup.FindManyAsync(keys, maxBytes);
-        return
-        [
-            .. keys.Select((_, i) => i < found.Count ? Hit(found[i], new ReadOptions(IncludesOrigin: true)) : null),
-        ];
-    }
-
-    // Returns the first results that fill the answer. All are known, except perhaps the last. If this node holds all
-    // keys, the read completes on the caller's thread.
-    private async ValueTask<ReadResult[]> GetManyAsync(
-        MultiGetRequest query,
-        long maxValueBytes,
-        CancellationToken cancellationToken
-    )
-    {
-        ReadResult[] results;
-        try
-        {
-            IReadOnlyList<LookupResult> lookups = await _localLookup.FindManyAsync(
-                query.Keys,
-                query.EntryBytes(maxValueBytes)
-            );
-            results =
-            [
-                .. lookups.Select(found =>
-                    !query.Options.IsStrong && Hit(found, query.Options) is { } hit && !MultiGet.LacksExpiry(hit)
-                        ? hit
-                        : ReadPath.NotCached(Name, ForwardingReason(found))
-                ),
-            ];
-        }
-        catch (StoreFailedException)
-        {
-            return
-            [
-                new ReadResult(ReadOutcome.Unavailable, null, Name, "this node's store has failed; try another node"),
-            ];
-        }
-
-        int missing = Array.FindIndex(results, static result => result.Outcome == ReadOutcome.NotCached);
-        if (missing >= 0 && query.Options.OnlyIfCached)
-        {
-            _context.Instruments.ReadMissed();
-            return results[..(missing + 1)];
-        }
-
-        return missing < 0
-            ? results
-            : await _requests.ServeAsync(
-                () =>
-                    _multiGet.FillAsync(
-                        query,
-                        maxValueBytes,
-                        () => results,
-                        keys => _reads.GetManyAsync(keys, query.Options)
-                    ),
-                [StoppedResult],
-                cancellationToken
-            );
-    }
-
-    // The primary reads from memory without the node's scheduler. What is not in memory,
-    // has expired or may not exist takes the general way.
-    private async ValueTask<ReadResult> GetStrongAsync(
-        string key,
-        ReadOptions options,
-        CancellationToken cancellationToken
-    )
-    {
-        _requests.Begin();
-        try
-        {
-            // The view must be the same before and after the look-up. Otherwise the value could be a copy or a
-            // secondary's.
-            MasterView? view = _roleManager.Views.Active;
-            return
-                !options.OnlyIfCached
-                && IsReadyPrimaryIn(view)
-                && await _verification.VerifyPrimaryAsync().WaitAsync(cancellationToken)
-                && _localLookup.Find(key) is { RemainingTimeToLive: null } found
-                && IsReadyPrimaryIn(view)
-                && Hit(found, options) is { } hit
-                ? hit with
-                {
-                    Forwarding = Forwarding.Request,
-                }
-                : await ForwardReadAsync(key, options, Forwarding.Request, cancellationToken);
-        }
-        finally
-        {
-            _requests.End();
-        }
-    }
-
-    private bool IsReadyPrimaryIn(MasterView? view) =>
-        _roleManager.ReadSource.Kind == ReadSourceKind.StoreAsPrimary
-        && ReferenceEquals(_roleManager.Views.Active, view);
-
-    private Forwarding ForwardingReason(in LookupResult found) =>
-        found.Entry is null ? Forwarding.Miss
-        : found.Age > _context.Settings.MaxStaleness ? Forwarding.Stale
-        : Forwarding.Request;
-
-    private ReadResult? Hit(in LookupResult found, in ReadOptions options) =>
-        found.ToResult(options, _context.Settings.MaxStaleness, Name);
-
-    private async Task<ReadResult> AwaitLookupAsync(
-        ValueTask<LookupResult> lookup,
-        string key,
-        ReadOptions options,
-        CancellationToken cancellationToken
-    )
-    {
-        try
-        {
-            LookupResult found = await lookup;
-            return Hit(found, options)
-                ?? await ForwardReadAsync(key, options, ForwardingReason(found), cancellationToken);
-        }
-        catch (StoreFailedException)
-        {
-            return new ReadResult(
-                ReadOutcome.Unavailable,
-                null,
-                Name,
-                "this node's store has failed; try another node"
-            );
-        }
-    }
-
-    private Task<ReadResult> ForwardReadAsync(
-        string key,
-        ReadOptions options,
-        Forwarding reason,
-        CancellationToken cancellationToken
-    ) =>
-        _requests.ServeAsync(
-            () => _reads.GetAsync(key, options, reason),
-            new ReadResult(ReadOutcome.Unavailable, null, Name, Stopped),
-            cancellationToken
-        );
+    public ValueTask<ReadResult?[]> FindManyLocallyAsync(IReadOnlyList<string> keys, long maxBytes) =>
+        _reads.FindManyLocallyAsync(keys, maxBytes);
 
     // Requests of operators, and those for a named node.
 
@@ -556,77 +360,33 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public DiskStats ReadDiskStats() => _context.Store.ReadDiskStats();
 
     /// <inheritdoc/>
-    public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default)
-    {
-        (CallOutcome outcome, RoleResult? result) = await _named.CallAsync(
-            node,
-            static peer => peer.StepDownAsync(),
-            cancellationToken
-        );
-        return result
-            ?? (
-                outcome == CallOutcome.NoSuchNode
-                    ? new RoleResult(RoleOutcome.UnknownNode, Name, $"no live node has the name {node}")
-                    : new RoleResult(RoleOutcome.Unavailable, Name, $"{node} did not answer; check the cluster status")
-            );
-    }
+    public ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default) =>
+        _namedCalls.StepDownAsync(node, cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<RoleResult> ForceElectionAsync(
         string node,
         bool acceptsDataLoss,
         CancellationToken cancellationToken = default
-    ) =>
-        new(
-            _requests.ServeAsync(
-                () => _roles.CallRegistryAsync(r => r.ForceElectionAsync(node, acceptsDataLoss)),
-                StoppedRoleResult,
-                cancellationToken
-            )
-        );
+    ) => CallRegistryAsync(registry => registry.ForceElectionAsync(node, acceptsDataLoss), cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<RoleResult> StartMaintenanceAsync(
         string node,
         TimeSpan time,
         CancellationToken cancellationToken = default
-    ) =>
-        new(
-            _requests.ServeAsync(
-                () => _roles.CallRegistryAsync(r => r.StartMaintenanceAsync(node, time)),
-                StoppedRoleResult,
-                cancellationToken
-            )
-        );
+    ) => CallRegistryAsync(registry => registry.StartMaintenanceAsync(node, time), cancellationToken);
 
     /// <inheritdoc/>
     public Task<RoleResult> StepDownAsync() =>
-        _requests.ServeAsync(_roles.StepDownAsync, StoppedRoleResult, CancellationToken.None);
+        _requests.ServeAsync(_roleChanges.StepDownAsync, StoppedRoleResult, CancellationToken.None);
 
     /// <inheritdoc/>
-    public async ValueTask<ReadResult> GetLocalAsync(
+    public ValueTask<ReadResult> GetLocalAsync(
         string? node,
         string key,
         CancellationToken cancellationToken = default
-    )
-    {
-        (CallOutcome outcome, ReadResult result) = await _named.CallAsync(
-            node,
-            peer => peer.GetLocalAsync(key),
-            cancellationToken
-        );
-        return outcome switch
-        {
-            CallOutcome.Answered => result,
-            CallOutcome.NoSuchNode => new ReadResult(
-                ReadOutcome.UnknownNode,
-                null,
-                Name,
-                $"no live node has the name {node}"
-            ),
-            _ => new ReadResult(ReadOutcome.Unavailable, null, Name, $"{node} does not answer"),
-        };
-    }
+    ) => _namedCalls.GetLocalAsync(node, key, cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> PutLocalAsync(
@@ -635,69 +395,28 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         byte[] value,
         string? contentType,
         CancellationToken cancellationToken = default
-    ) => WriteToNodeAsync(node, peer => peer.PutLocalAsync(key, value, contentType), cancellationToken);
+    ) => _namedCalls.WriteAsync(node, peer => peer.PutLocalAsync(key, value, contentType), cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> DeleteLocalAsync(
         string? node,
         string key,
         CancellationToken cancellationToken = default
-    ) => WriteToNodeAsync(node, peer => peer.DeleteLocalAsync(key), cancellationToken);
+    ) => _namedCalls.WriteAsync(node, peer => peer.DeleteLocalAsync(key), cancellationToken);
 
     /// <inheritdoc/>
-    public async ValueTask<KeysResult> GetKeysAsync(
+    public ValueTask<KeysResult> GetKeysAsync(
         string? node,
         string? after,
         CancellationToken cancellationToken = default
-    )
-    {
-        (CallOutcome outcome, KeysResult? result) = await _named.CallAsync(
-            node,
-            peer => peer.GetKeysAsync(after),
-            cancellationToken
-        );
-        return result
-            ?? (
-                outcome == CallOutcome.NoSuchNode
-                    ? new KeysResult(KeysOutcome.UnknownNode, [], null, Name, $"no live node has the name {node}")
-                    : new KeysResult(KeysOutcome.Unavailable, [], null, Name, $"{node} does not answer")
-            );
-    }
+    ) => _namedCalls.GetKeysAsync(node, after, cancellationToken);
 
     /// <inheritdoc/>
-    public async ValueTask<BackupPart> ReadBackupAsync(
-        string node,
-        Guid id,
-        CancellationToken cancellationToken = default
-    )
-    {
-        (_, BackupPart? part) = await _named.CallAsync(node, peer => peer.ReadBackupAsync(id), cancellationToken);
-        return part ?? new BackupPart(null);
-    }
+    public ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellationToken = default) =>
+        _namedCalls.ReadBackupAsync(node, id, cancellationToken);
 
     /// <inheritdoc/>
-    public async ValueTask EndBackupAsync(string node, Guid id) =>
-        await _named.CallAsync(node, peer => peer.EndBackupAsync(id), CancellationToken.None);
-
-    private async ValueTask<WriteResult> WriteToNodeAsync(
-        string? node,
-        Func<IPeer, Task<WriteResult>> write,
-        CancellationToken cancellationToken
-    )
-    {
-        (CallOutcome outcome, WriteResult result) = await _named.CallAsync(node, write, cancellationToken);
-        return outcome switch
-        {
-            CallOutcome.Answered => result,
-            CallOutcome.NoSuchNode => new WriteResult(
-                WriteOutcome.UnknownNode,
-                default,
-                Name,
-                $"no live node has the name {node}"
-            ),
-            _ => new WriteResult(WriteOutcome.Unknown, default, Name, $"{node} did not answer"),
-        };
-    }
+    public ValueTask EndBackupAsync(string node, Guid id) => _namedCalls.EndBackupAsync(node, id);
 
     // Requests of other nodes and of the registry.
 
@@ -707,16 +426,22 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// <inheritdoc/>
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken = default) =>
         _context.OnSchedulerAsync(() =>
-            _roleManager.Primary is { } primary
-                ? primary.Writes.WriteAsync(request, cancellationToken)
-                : Task.FromResult(new WriteReply(WriteOutcome.NotPrimary, default, _roleManager.Views.Newest))
-        );
+        {
+            if (_roleManager.Primary is { } primary)
+            {
+                return primary.Writes.WriteAsync(request, cancellationToken);
+            }
+
+            return Task.FromResult(
+                new WriteReply(WriteOutcome.NotPrimary, Version: default, _roleManager.Views.Newest)
+            );
+        });
 
     /// <inheritdoc/>
     public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
         AsPrimaryAsync(
             primary => primary.Deletes.DeleteAsync(request),
-            newest => new PrefixDeleteReply(WriteOutcome.NotPrimary, 0, request.After, newest)
+            newest => new PrefixDeleteReply(WriteOutcome.NotPrimary, Deleted: 0, request.After, newest)
         );
 
     /// <inheritdoc/>
@@ -755,16 +480,11 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _context.OnSchedulerAsync(() =>
         {
             _roleManager.Scrubber.Request();
-            return Task.FromResult(new MasterReply(true, null));
+            return Task.FromResult(new MasterReply(Granted: true, View: null));
         });
 
     /// <inheritdoc/>
-    public Task AnnounceAsync(MasterView view) =>
-        _context.OnSchedulerAsync(() =>
-        {
-            _roleManager.Views.Adopt(view);
-            return Task.FromResult(true);
-        });
+    public Task AnnounceAsync(MasterView view) => RunOnSchedulerAsync(() => _roleManager.Views.Adopt(view));
 
     /// <inheritdoc/>
     public Task<LogReply> FindInLogAsync(LogRequest request) =>
@@ -792,29 +512,32 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<SyncPageReply> ReadPageAsync(SyncPageRequest request) =>
         AsPrimaryAsync(
             primary => primary.OtherMaster.ReadPageAsync(request),
-            newest => new SyncPageReply(null, newest)
+            newest => new SyncPageReply(Page: null, newest)
         );
 
     /// <inheritdoc/>
     public Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request) =>
         AsPrimaryAsync(
             primary => primary.OtherMaster.ReadChangesAsync(request),
-            newest => new SyncChangesReply(null, false, newest)
+            newest => new SyncChangesReply(Page: null, IsCompacted: false, newest)
         );
 
     /// <inheritdoc/>
     public Task<MasterReply> StartStreamAsync(StreamRequest request) =>
         AsPrimaryAsync(
             primary => Task.FromResult(primary.OtherMaster.StartStream(request)),
-            newest => new MasterReply(false, newest)
+            newest => new MasterReply(Granted: false, newest)
         );
 
     /// <inheritdoc/>
     public Task<MasterReply> CheckStreamAsync(StreamRequest request) =>
         AsPrimaryAsync(
             primary =>
-                Task.FromResult(new MasterReply(primary.OtherMaster.IsStreamingTo(request), _roleManager.Views.Newest)),
-            newest => new MasterReply(false, newest)
+            {
+                bool isStreaming = primary.OtherMaster.IsStreamingTo(request);
+                return Task.FromResult(new MasterReply(isStreaming, _roleManager.Views.Newest));
+            },
+            newest => new MasterReply(Granted: false, newest)
         );
 
     /// <inheritdoc/>
@@ -844,7 +567,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
         GatewayInvalidationRequest request,
         CancellationToken cancellationToken = default
-    ) => new(_requests.ServeAsync(() => _gatewayFeed.HandleAsync(request), null, cancellationToken));
+    ) => ServeAsync(() => _gatewayFeed.HandleAsync(request), whenStopped: null, cancellationToken);
 
     /// <inheritdoc/>
     public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) =>
@@ -856,16 +579,24 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public Task<WatchReply> WatchAsync(ChangesQuery query) =>
-        AsPrimaryAsync(primary => primary.Watchers.WatchAsync(query), newest => new WatchReply(null, false, newest));
+        AsPrimaryAsync(
+            primary => primary.Watchers.WatchAsync(query),
+            newest => new WatchReply(Page: null, IsGone: false, newest)
+        );
 
     /// <inheritdoc/>
     public Task<BackupStart> StartBackupAsync() =>
         _context.OnSchedulerAsync(async () =>
-            // Polls first: the secondary may not know yet that the last acknowledged batch is committed.
-            await _poller.RefreshAsync() && _roleManager.ReadSource.IsFromStore
-                ? _backups.Start()
-                : new BackupStart(BackupOutcome.Unavailable, Name, default)
-        );
+        {
+            // Poll first: the secondary may not know yet that the last acknowledged batch is committed.
+            bool isCurrent = await _poller.RefreshAsync();
+            if (isCurrent && _roleManager.ReadSource.IsFromStore)
+            {
+                return _backups.Start();
+            }
+
+            return new BackupStart(BackupOutcome.Unavailable, Name, Guid.Empty);
+        });
 
     /// <inheritdoc/>
     public Task<BackupPart> ReadBackupAsync(Guid id) => _context.OnSchedulerAsync(() => _backups.ReadAsync(id));
@@ -875,56 +606,34 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType) =>
-        _context.OnSchedulerAsync(() => _locals.PutAsync(new Entry(key, value, contentType, LogPosition.Zero)));
+        _context.OnSchedulerAsync(() => _localOnly.PutAsync(new Entry(key, value, contentType, LogPosition.Zero)));
 
     /// <inheritdoc/>
     public Task<WriteResult> DeleteLocalAsync(string key) =>
         _context.OnSchedulerAsync(async () =>
-            await _locals.DeleteAsync(key)
-                ? new WriteResult(WriteOutcome.Deleted, default, Name)
-                : new WriteResult(WriteOutcome.NotFound, default, Name, "this node does not have this key local-only")
-        );
+        {
+            bool wasDeleted = await _localOnly.DeleteAsync(key);
+            if (wasDeleted)
+            {
+                return new WriteResult(WriteOutcome.Deleted, Version: default, Name);
+            }
+
+            return new WriteResult(
+                WriteOutcome.NotFound,
+                Version: default,
+                Name,
+                "this node does not have this key local-only"
+            );
+        });
 
     /// <inheritdoc/>
-    public async Task<ReadResult> GetLocalAsync(string key)
-    {
-        LookupResult found = await _localLookup.FindAsync(key);
-        if (
-            Hit(found, default) is null
-            && (found.Entry is not null || found.IsExpiryUnknown)
-            && await _context.OnSchedulerAsync(_poller.RefreshAsync)
-        )
-        {
-            found = await _localLookup.FindAsync(key);
-        }
-
-        if (Hit(found, default) is { } hit)
-        {
-            return hit;
-        }
-
-        return await _context.Store.ReadLocalOnlyAsync(key) is { } local
-                ? new ReadResult(ReadOutcome.Found, local, Name)
-            : found is { Entry: null, IsExpiryUnknown: false }
-                ? new ReadResult(ReadOutcome.NotFound, null, Name, "this node does not have this key")
-            : new ReadResult(
-                ReadOutcome.Unavailable,
-                null,
-                Name,
-                "this node has this key, but no master confirmed that it is current"
-            );
-    }
+    public Task<ReadResult> GetLocalAsync(string key) => _reads.GetLocalAsync(key);
 
     /// <inheritdoc/>
     public Task<KeysResult> GetKeysAsync(string? after) => _keys.ReadAsync(after);
 
     /// <inheritdoc/>
     public Task<PingReply> PingAsync(bool write) => _context.OnSchedulerAsync(() => _status.HandlePingAsync(write));
-
-    private Task<T> AsPrimaryAsync<T>(Func<PrimaryRole, Task<T>> handle, Func<MasterView?, T> refuse) =>
-        _context.OnSchedulerAsync(() =>
-            _roleManager.Primary is { } primary ? handle(primary) : Task.FromResult(refuse(_roleManager.Views.Newest))
-        );
 
     /// <summary>Runs one tombstone collection now. For tests.</summary>
     internal Task CollectTombstonesAsync() =>
@@ -938,60 +647,115 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     internal Task PurgeIdempotencyRecordsAsync() =>
         _context.OnSchedulerAsync(async () =>
         {
-            await (_roleManager.Primary?.IdempotencyExpiry.ExpireAsync() ?? Task.CompletedTask);
+            if (_roleManager.Primary is { } primary)
+            {
+                await primary.IdempotencyExpiry.ExpireAsync();
+            }
+
             await _cleanup.PurgeIdempotencyRecordsAsync();
             return true;
         });
 
-    // After a new view or local-only entry: inform the primary soon.
-    private void RefreshNow() => _context.RunInBackground(_poller.RefreshAsync());
+    private void RegisterGauges(IStore store, LocalCache copies)
+    {
+        if (_context.Instruments.Meter is { } meter)
+        {
+            NodeSettings settings = _context.Settings;
+            var gauges = new NodeGauges(meter, settings.Name);
+            gauges.Observe(this, store, settings.DataMaxBytes, copies, _roleManager, settings.Voters);
+        }
+    }
+
+    private void StartLoops()
+    {
+        _notReadyReason = null;
+        _status.HasStarted = true;
+        if (_context.Store.State.View is { } stored)
+        {
+            _roleManager.Views.Adopt(stored);
+        }
+
+        _context.RunInBackground(_observer.RunAsync());
+        _context.RunInBackground(_poller.RunAsync());
+        _context.RunInBackground(_cleanup.RunAsync());
+        _context.RunInBackground(_cleanup.RunPurgeAsync());
+        _context.RunInBackground(_repair.RunAsync());
+        _context.RunInBackground(_roleManager.Scrubber.RunAsync());
+    }
+
+    private ValueTask<T> ServeAsync<T>(Func<Task<T>> request, T whenStopped, CancellationToken cancellationToken) =>
+        new(_requests.ServeAsync(request, whenStopped, cancellationToken));
+
+    private ValueTask<RoleResult> CallRegistryAsync(
+        Func<IRegistry, Task<OperatorReply>> call,
+        CancellationToken cancellationToken
+    ) => ServeAsync(() => _roleChanges.CallRegistryAsync(call), StoppedRoleResult, cancellationToken);
+
+    // Handles a request that only the primary may answer. Any other node refuses it, and returns its newest view.
+    private Task<T> AsPrimaryAsync<T>(Func<PrimaryRole, Task<T>> handle, Func<MasterView?, T> refuse) =>
+        _context.OnSchedulerAsync(() =>
+        {
+            if (_roleManager.Primary is { } primary)
+            {
+                return handle(primary);
+            }
+
+            return Task.FromResult(refuse(_roleManager.Views.Newest));
+        });
+
+    private Task<bool> RunOnSchedulerAsync(Action action) =>
+        _context.OnSchedulerAsync(() =>
+        {
+            action();
+            return Task.FromResult(true);
+        });
+
+    // Polls before the next period, so that the primary soon learns of this node's new view or local-only entry.
+    private void PollSoon() => _context.RunInBackground(_poller.RefreshAsync());
 
     private void OnViewEntered()
     {
         _messages.OnViewEntered();
-        RefreshNow();
+        PollSoon();
     }
 
     private void OnDataChanged() => _gatewayFeed.OnChanged();
 
-    private Task<PingReply?> PingAsync(string member) => _status.PingAsync(member);
+    private Task<PingReply?> PingMemberAsync(string member) => _status.PingAsync(member);
 
     // Never report a disk read error as "not found". End this node instead.
-    private void OnReadFailed(StoreFailedException reason) => FailOnScheduler(() => End(reason));
+    private void OnReadFailed(StoreFailedException reason) => _ = RunOnSchedulerAsync(() => EndWithError(reason));
 
     private void OnWriteFailed(StoreFailedException reason) =>
-        FailOnScheduler(() =>
-        {
-            if (_roleManager.Primary?.TryContinueReadOnly(reason) != true)
-            {
-                OnFailure(reason);
-            }
-        });
+        _ = RunOnSchedulerAsync(() => ContinueReadOnlyOrFail(reason));
 
-    private void FailOnScheduler(Action fail) =>
-        _ = _context.OnSchedulerAsync(() =>
+    private void ContinueReadOnlyOrFail(StoreFailedException reason)
+    {
+        if (_roleManager.Primary is { } primary && primary.TryContinueReadOnly(reason))
         {
-            fail();
-            return Task.FromResult(true);
-        });
+            return;
+        }
+
+        OnFailure(reason);
+    }
+
+    private void FailOnScheduler(Exception reason) => _ = RunOnSchedulerAsync(() => OnFailure(reason));
 
     private void OnFailure(Exception reason)
     {
         // The last in-sync master keeps its role without a writable store. It only logs later write failures.
-        if (
-            reason is StoreFailedException
-            && _roleManager is { Primary.HasStoreFailed: true }
-            && _roleManager.Views.Newest?.Primary == _context.Self
-        )
+        bool isReadOnlyPrimary =
+            _roleManager.Primary is { HasStoreFailed: true } && _roleManager.Views.Newest?.Primary == _context.Self;
+        if (reason is StoreFailedException && isReadOnlyPrimary)
         {
             _context.Log.OperationFailed(reason.Message);
             return;
         }
 
-        End(reason);
+        EndWithError(reason);
     }
 
-    private void End(Exception reason)
+    private void EndWithError(Exception reason)
     {
         if (_hasFailed || _context.Stopping.IsCancellationRequested)
         {

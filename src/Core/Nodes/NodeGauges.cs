@@ -20,7 +20,7 @@ internal sealed class NodeGauges(Meter meter, string name)
     /// <param name="store">The node's store.</param>
     /// <param name="quota">The limit of the store's data in bytes; 0 for none.</param>
     /// <param name="copies">The node's copies.</param>
-    /// <param name="roleManager">Where the node reads from, and whether its store is whole.</param>
+    /// <param name="roleManager">Knows the node's read source, and whether its store is intact.</param>
     /// <param name="voters">The voters that the node sees. Any thread.</param>
     public void Observe(
         Node node,
@@ -31,36 +31,67 @@ internal sealed class NodeGauges(Meter meter, string name)
         Func<VoterReport> voters
     )
     {
-        long? Followed() =>
-            roleManager.ReadSource.Kind == ReadSourceKind.Copies
-                ? copies.CurrentState.CompleteThrough?.Sequence ?? 0
-                : store.State.Applied.Sequence;
+        ObserveLog(store, copies, roleManager);
+        ObserveCluster(node, voters);
+        ObserveSizes(store, quota, copies);
+    }
 
-        Gauge("diststore.sequence.pending", null, "The last sequence that the log holds, pending ones included.", () =>
-            store.State.Last.Sequence
+    private static long FollowedSequence(IStore store, LocalCache copies, RoleManager roleManager)
+    {
+        if (roleManager.ReadSource.Kind == ReadSourceKind.Copies)
+        {
+            return copies.CurrentState.CompleteThrough?.Sequence ?? 0;
+        }
+
+        return store.State.Applied.Sequence;
+    }
+
+    private static long? CountMissingVoters(VoterReport report)
+    {
+        if (report is not { Voters.Length: > 0 })
+        {
+            return null;
+        }
+
+        return report.Voters.Count(static voter => !voter.Answers);
+    }
+
+    private void ObserveLog(IStore store, LocalCache copies, RoleManager roleManager)
+    {
+        AddGauge(
+            "diststore.sequence.pending",
+            unit: null,
+            "The last sequence that the log holds, pending ones included.",
+            () => store.State.Last.Sequence
         );
-        Gauge("diststore.sequence.applied", null, "The last sequence that is applied.", () =>
+        AddGauge("diststore.sequence.applied", unit: null, "The last sequence that is applied.", () =>
             store.State.Applied.Sequence
         );
-        Gauge(
+        AddGauge(
             "diststore.sequence.followed",
-            null,
+            unit: null,
             "The last sequence of the primary's changes that the node has.",
-            () => Followed()
+            () => FollowedSequence(store, copies, roleManager)
         );
-        Gauge(
+        AddGauge(
             "diststore.sequence.verified",
-            null,
-            "The last sequence at which a scrub found the store whole; 0 for none.",
+            unit: null,
+            "The last sequence at which a scrub found the store intact; 0 for none.",
             () => roleManager.Scrubber.VerifiedThrough.Sequence
         );
-        Gauge(
+        AddGauge(
             "diststore.store.differs",
-            null,
-            "1 if the store is not whole, or differs from the primary's; else 0.",
+            unit: null,
+            "1 if the store is not intact, or differs from the primary's; else 0.",
             () => roleManager.Scrubber.Warnings.Any() ? 1 : 0
         );
-        Gauge("diststore.epoch", null, "The epoch of the view that the node acts in.", () => store.State.View?.Epoch);
+        AddGauge("diststore.epoch", unit: null, "The epoch of the view that the node acts in.", () =>
+            store.State.View?.Epoch
+        );
+    }
+
+    private void ObserveCluster(Node node, Func<VoterReport> voters)
+    {
         meter.CreateObservableGauge(
             "diststore.role",
             () => new Measurement<int>(1, _node, new("role", node.Role.ToName())),
@@ -74,47 +105,52 @@ internal sealed class NodeGauges(Meter meter, string name)
             "The part of a sync that a learner has received, 0 to 1."
         );
         meter.ObserveAvailability(_node, () => node.Availability);
-        Gauge(
+        AddGauge(
             "diststore.masters.missing",
-            null,
+            unit: null,
             "1 where no master in sync is alive, so that nothing can be written; else 0.",
             () => node.Availability.Refusal == WriteRefusal.MastersMissing ? 1 : 0
         );
-        Gauge(
+        AddGauge(
             "diststore.voters.missing",
             "{voter}",
             "Voters that do not answer this one. Missing if the node is no voter.",
-            () => voters() is { Voters: { Length: > 0 } all } ? all.Count(static voter => !voter.Answers) : null
+            () => CountMissingVoters(voters())
         );
-        Gauge("diststore.store.entries", "{entry}", "Replicated entries that the store holds.", () =>
+    }
+
+    private void ObserveSizes(IStore store, long quota, LocalCache copies)
+    {
+        AddGauge("diststore.store.entries", "{entry}", "Replicated entries that the store holds.", () =>
             store.State.Entries
         );
-        Gauge(
+        AddGauge(
             "diststore.idempotency.memories",
             "{request}",
             "Idempotency records that the store holds, without short-lived ones.",
             () => store.State.Idempotency.Count
         );
-        Gauge(
+        AddGauge(
             "diststore.idempotency.short.size",
             "By",
             "Bytes of short-lived idempotency records that the store holds.",
             () => store.State.ShortIdempotencySize
         );
-        Gauge("diststore.store.local.size", "By", "Bytes of keys and values that the store holds local-only.", () =>
+        AddGauge("diststore.store.local.size", "By", "Bytes of keys and values that the store holds local-only.", () =>
             store.State.LocalBytes
         );
-        Gauge("diststore.store.size", "By", "Live bytes of keys and values that the store holds.", () =>
+        AddGauge("diststore.store.size", "By", "Live bytes of keys and values that the store holds.", () =>
             store.State.LiveBytes
         );
-        Gauge("diststore.store.limit", "By", "The quota of the store; missing if there is none.", () =>
+        AddGauge("diststore.store.limit", "By", "The quota of the store; missing if there is none.", () =>
             quota > 0 ? quota : null
         );
-        Gauge("diststore.copies.entries", "{entry}", "Copies that the node keeps.", () => copies.Count);
-        Gauge("diststore.copies.size", "By", "Memory that the copies use.", () => copies.Bytes);
+        AddGauge("diststore.copies.entries", "{entry}", "Copies that the node keeps.", () => copies.Count);
+        AddGauge("diststore.copies.size", "By", "Memory that the copies use.", () => copies.Bytes);
     }
 
-    private void Gauge(string name, string? unit, string description, Func<long?> read) =>
+    // The gauge has no measurement while read returns null.
+    private void AddGauge(string name, string? unit, string description, Func<long?> read) =>
         meter.CreateObservableGauge<long>(
             name,
             () => read() is { } value ? [new Measurement<long>(value, _node)] : Array.Empty<Measurement<long>>(),

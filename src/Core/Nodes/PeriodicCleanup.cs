@@ -11,7 +11,8 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
     // The primary refuses new idempotency records at a limit that includes expired ones, so purge these soon.
     private static readonly TimeSpan PurgePeriod = TimeSpan.FromSeconds(2);
 
-    private long SyncsFrom => roleManager.Primary?.OtherMaster.KeepTombstonesAfter ?? long.MaxValue;
+    // The sequence from which a learner still needs the tombstones; long.MaxValue if no learner needs any.
+    private long NeededByLearnerFrom => roleManager.Primary?.OtherMaster.KeepTombstonesAfter ?? long.MaxValue;
 
     /// <summary>Removes expired copies and old tombstones until the node stops.</summary>
     public async Task RunAsync()
@@ -49,23 +50,29 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
     public async Task CollectTombstonesAsync()
     {
         DateTimeOffset orderedBefore = context.Time.GetUtcNow() - context.Settings.TombstoneRetention;
-        await CollectAsync(() => context.Store.CollectTombstonesAsync(orderedBefore, SyncsFrom));
-        if (SyncsFrom != long.MaxValue)
+        await CollectAsync(() => context.Store.CollectTombstonesAsync(orderedBefore, NeededByLearnerFrom));
+        if (NeededByLearnerFrom != long.MaxValue)
         {
-            await CollectAsync(() =>
-                context.Store.CollectTombstonesAsync(orderedBefore - context.Settings.SyncRetention, long.MaxValue)
-            );
+            DateTimeOffset learnerLimit = orderedBefore - context.Settings.SyncRetention;
+            await CollectAsync(() => context.Store.CollectTombstonesAsync(learnerLimit, keepFrom: long.MaxValue));
         }
     }
 
-    // Works in steps, so that other work can run on the scheduler. Stops if this is no writable master.
+    // Repeats a step until it returns false. Other work can run on the scheduler between two steps.
     private async Task CollectAsync(Func<ValueTask<bool>> step)
     {
-        while (
-            roleManager.ReadSource.IsFromStore && roleManager.Primary is not { HasStoreFailed: true } && await step()
-        )
+        while (IsWritableMaster())
         {
+            bool hasMore = await step();
+            if (!hasMore)
+            {
+                return;
+            }
+
             await Task.Yield();
         }
     }
+
+    private bool IsWritableMaster() =>
+        roleManager.ReadSource.IsFromStore && roleManager.Primary is not { HasStoreFailed: true };
 }

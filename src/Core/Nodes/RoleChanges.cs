@@ -9,15 +9,15 @@ namespace Diststore.Core.Nodes;
 /// <summary>Changes roles at an operator's request, and before the node stops. Node scheduler only.</summary>
 internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, TimeSpan answerTimeout)
 {
-    // How long a stopping node waits for another one to take its role. A learner may have to sync first.
+    // The time that a stopping node waits for another one to take its role. A learner may have to sync first.
     private static readonly TimeSpan HandOverTimeout = TimeSpan.FromSeconds(15);
 
     private volatile bool _isStopping;
 
-    /// <summary>Whether the node is stopping. Thread-safe.</summary>
+    /// <summary>True if the node is stopping. Thread-safe.</summary>
     public bool IsStopping => _isStopping;
 
-    /// <summary>Whether the node has given up its role at an operator's request.</summary>
+    /// <summary>True if the node has given up its role at an operator's request.</summary>
     public bool HasSteppedDown { get; private set; }
 
     private string Name => context.Settings.Name;
@@ -73,7 +73,8 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
                 return new RoleResult(RoleOutcome.Refused, Name, $"{Name} is not a master");
         }
 
-        return roleManager.Views.Newest!.Epoch > view!.Epoch
+        bool hasNewView = roleManager.Views.Newest!.Epoch > view!.Epoch;
+        return hasNewView
             ? new RoleResult(RoleOutcome.Done, Name)
             : new RoleResult(RoleOutcome.Unavailable, Name, "the registry did not create a new view; try again");
     }
@@ -96,23 +97,25 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
     }
 
     // Repeats until this node has no role, or no other node remains that could take it. If all nodes stop at once, a
-    // handover would only move the role to another stopping node. Silent nodes are asked again, but not for long.
+    // handover would only move the role to another stopping node. Nodes that do not answer are pinged again until
+    // StallLimit has passed.
     private async Task LeaveMastersAsync()
     {
-        long heard = context.Time.GetTimestamp();
+        long candidateSeenAt = context.Time.GetTimestamp();
         while (roleManager.Role != NodeRole.Copies)
         {
             PingReply?[] others = await context.PingOthersAsync();
             if (others.Any(static other => other is { CanTakeRole: true }))
             {
-                heard = context.Time.GetTimestamp();
+                candidateSeenAt = context.Time.GetTimestamp();
             }
-            else if (
-                others.All(static other => other is not null)
-                || context.Time.GetElapsedTime(heard) >= context.Settings.StallLimit
-            )
+            else
             {
-                return;
+                bool haveAllReplied = others.All(static other => other is not null);
+                if (haveAllReplied || context.Time.GetElapsedTime(candidateSeenAt) >= context.Settings.StallLimit)
+                {
+                    return;
+                }
             }
 
             MasterView view = roleManager.Views.Active!;
@@ -131,7 +134,10 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
 
     private async Task LeaveAsync(MasterView view)
     {
-        if (await context.CallRegistryAsync(r => r.LeaveAsync(view.Epoch, context.Self, _isStopping)) is { } stored)
+        MasterView? stored = await context.CallRegistryAsync(registry =>
+            registry.LeaveAsync(view.Epoch, context.Self, _isStopping)
+        );
+        if (stored is not null)
         {
             await roleManager.Views.AdoptAndWaitAsync(stored);
         }

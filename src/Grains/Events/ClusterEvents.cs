@@ -11,11 +11,11 @@ namespace Diststore.Grains.Events;
 
 /// <summary>
 /// Shares the events of all nodes. A node sends its new events to the others. It also asks the others for events after
-/// its start and when somebody reads the events, because what was sent may be lost. Thread-safe.
+/// its start and when a client reads the events, because a sent event may be lost. Thread-safe.
 /// </summary>
 internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
 {
-    // The minimum time between two rounds of questions to the other nodes.
+    // The minimum time between two reads of the other nodes' events.
     private static readonly TimeSpan ReadPeriod = TimeSpan.FromSeconds(1);
 
     // The minimum time between two calls to each node with new events.
@@ -27,11 +27,11 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     private readonly ClusterMembers _members;
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
-    private readonly SharedResult<bool> _others; // whether all other nodes replied
+    private readonly SharedResult<bool> _readOthers; // the result is true if all other nodes replied
 
     // The last page of each node, without its events.
-    private readonly ConcurrentDictionary<string, EventPage> _read = new(StringComparer.Ordinal);
-    private EventPage _sent = EventPage.None; // one caller at a time
+    private readonly ConcurrentDictionary<string, EventPage> _lastRead = new(StringComparer.Ordinal);
+    private EventPage _lastSent = EventPage.None; // one caller at a time
 
     /// <param name="log">The events that this node knows.</param>
     /// <param name="grains">Reaches the other nodes.</param>
@@ -48,22 +48,21 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
         IMeterFactory? meters = null
     )
     {
-        (_log, _grains, _members, _time, _logger) = (log, grains, members, time, logger);
+        _log = log;
+        _grains = grains;
+        _members = members;
+        _time = time;
+        _logger = logger;
 
-        // Not on the scheduler of the grain that asks.
-        _others = new SharedResult<bool>(() => Task.Run(ReadOthersAsync), ReadPeriod, time);
-        KeyValuePair<string, object?> node = NodeMeters.TagOf(log.Node);
-        meters
-            ?.CreateFor(log.Node, "Diststore.Events")
-            .CreateObservableGauge<double>(
-                "diststore.backup.last_time",
-                () =>
-                    log.LatestOf(EventRecorder.Backup) is { } last
-                        ? [new(last.ToUnixTimeMilliseconds() / 1000.0, node)]
-                        : [],
-                "s",
-                "When the last complete backup was sent, as Unix time."
-            );
+        // On the thread pool, so that the read does not delay the grain that asks for the events.
+        _readOthers = new SharedResult<bool>(() => Task.Run(ReadOthersAsync), ReadPeriod, time);
+        Meter? meter = meters?.CreateFor(log.Node, "Diststore.Events");
+        meter?.CreateObservableGauge<double>(
+            "diststore.backup.last_time",
+            MeasureLastBackup,
+            unit: "s",
+            "When the last complete backup was sent, as Unix time."
+        );
     }
 
     private IEnumerable<string> Others => _members.Current.Names.Where(name => name != _members.Current.Self);
@@ -71,7 +70,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     /// <inheritdoc/>
     public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default)
     {
-        await _others.GetAsync().WaitAsync(cancellationToken);
+        await _readOthers.GetAsync().WaitAsync(cancellationToken);
         return new EventList(_members.Current.Self, _log.Latest(limit));
     }
 
@@ -82,7 +81,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
         return ValueTask.CompletedTask;
     }
 
-    /// <summary>Stops, and sends the last events first.</summary>
+    /// <summary>Stops the background work, and then sends the remaining events.</summary>
     public override async Task StopAsync(CancellationToken cancellationToken)
     {
         await base.StopAsync(cancellationToken);
@@ -93,18 +92,29 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     }
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
-        Task.WhenAll(ReadAllAsync(stoppingToken), SendAllAsync(stoppingToken));
+        Task.WhenAll(ReadUntilAllReplyAsync(stoppingToken), RunSendLoopAsync(stoppingToken));
+
+    private IEnumerable<Measurement<double>> MeasureLastBackup()
+    {
+        if (_log.LatestOf(EventRecorder.Backup) is not { } last)
+        {
+            return [];
+        }
+
+        double unixSeconds = last.ToUnixTimeMilliseconds() / 1000.0;
+        return [new Measurement<double>(unixSeconds, NodeMeters.TagOf(_log.Node))];
+    }
 
     // A node that has restarted knows the former events when every other node has replied once.
-    private async Task ReadAllAsync(CancellationToken stopping)
+    private async Task ReadUntilAllReplyAsync(CancellationToken stopping)
     {
-        while (!await _others.GetAsync())
+        while (!await _readOthers.GetAsync())
         {
             await Task.Delay(ReadPeriod, _time, stopping);
         }
     }
 
-    private async Task SendAllAsync(CancellationToken stopping)
+    private async Task RunSendLoopAsync(CancellationToken stopping)
     {
         while (true)
         {
@@ -118,9 +128,9 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     private async Task<bool> ReadOthersAsync()
     {
         string[] others = [.. Others];
-        foreach (string gone in _read.Keys.Except(others))
+        foreach (string gone in _lastRead.Keys.Except(others))
         {
-            _read.TryRemove(gone, out _);
+            _lastRead.TryRemove(gone, out _);
         }
 
         bool[] replies = await Task.WhenAll(others.Select(node => TryCallAsync(node, peer => ReadAsync(node, peer))));
@@ -129,24 +139,24 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
 
     private async Task ReadAsync(string node, IPeerGrain peer)
     {
-        EventPage known = _read.GetValueOrDefault(node, EventPage.None);
+        EventPage known = _lastRead.GetValueOrDefault(node, EventPage.None);
         EventPage page = await peer.ReadEventsAsync(known.Log, known.Through);
         EventDraft.Check(page.Events);
         _log.Add(page.Events);
-        _read[node] = page with { Events = [] };
+        _lastRead[node] = page with { Events = [] };
     }
 
     private async Task SendAsync()
     {
-        EventPage page = _log.Read(_sent.Log, _sent.Through, onlyToSend: true);
-        _sent = page with { Events = [] };
+        EventPage page = _log.Read(_lastSent.Log, _lastSent.Through, onlyToSend: true);
+        _lastSent = page with { Events = [] };
         if (page.Events.Length > 0)
         {
             await Task.WhenAll(Others.Select(node => TryCallAsync(node, peer => peer.AddEventsAsync(page.Events))));
         }
     }
 
-    // Returns false if the node does not reply in time. A later round then reads what it has missed.
+    // Returns false if the node does not reply in time. A later round then reads the missed events.
     private async Task<bool> TryCallAsync(string node, Func<IPeerGrain, Task> call)
     {
         try

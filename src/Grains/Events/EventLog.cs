@@ -21,11 +21,11 @@ public sealed class EventLog
     private readonly Guid _id = Guid.NewGuid();
     private readonly Lock _lock = new();
 
-    // By id; guarded by _lock, like the rest.
-    private readonly Dictionary<string, Stored> _events = new(StringComparer.Ordinal);
+    // The events by id. This and all following fields are guarded by _lock.
+    private readonly Dictionary<string, StoredEvent> _events = new(StringComparer.Ordinal);
     private readonly Dictionary<string, (long Since, int Count)> _rates = new(StringComparer.Ordinal); // by kind
     private long _revision; // increases with each stored event
-    private long _number; // of the node's own events
+    private long _ownEventCount; // makes the ids of this node's events unique
     private TaskCompletionSource _recorded = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>Creates an empty log.</summary>
@@ -62,18 +62,16 @@ public sealed class EventLog
         TaskCompletionSource recorded;
         lock (_lock)
         {
-            if (!IsAdmitted(draft.Kind))
+            if (!TryCountEvent(draft.Kind))
             {
                 return;
             }
 
-            string id = draft.SharedId ?? $"{Node}-{_id.ToString()[..8]}-{++_number}";
+            string id = draft.SharedId ?? NextEventId();
             Store(draft.ToEvent(id, _time.GetUtcNow(), Node), isToSend: !draft.IsSeenByAll);
             Trim();
-            (recorded, _recorded) = (
-                _recorded,
-                new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
-            );
+            recorded = _recorded;
+            _recorded = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         }
 
         recorded.SetResult();
@@ -84,9 +82,9 @@ public sealed class EventLog
     {
         lock (_lock)
         {
-            foreach (ClusterEvent one in events)
+            foreach (ClusterEvent clusterEvent in events)
             {
-                Store(one, isToSend: false);
+                Store(clusterEvent, isToSend: false);
             }
 
             Trim();
@@ -102,8 +100,8 @@ public sealed class EventLog
             [
                 .. _events
                     .Values.Select(static stored => stored.Event)
-                    .OrderByDescending(static one => one.Time)
-                    .ThenByDescending(static one => one.Id, StringComparer.Ordinal)
+                    .OrderByDescending(static clusterEvent => clusterEvent.Time)
+                    .ThenByDescending(static clusterEvent => clusterEvent.Id, StringComparer.Ordinal)
                     .Take(limit),
             ];
         }
@@ -120,44 +118,56 @@ public sealed class EventLog
         }
     }
 
-    /// <summary>Returns what a reader has not yet read.</summary>
-    /// <param name="log">The log that it has read; another one after a restart of this process.</param>
+    /// <summary>Returns the events that a reader has not yet read.</summary>
+    /// <param name="log">The id of the log that the reader has read. The id changes when this process restarts.</param>
     /// <param name="after">The revision through which it has read that log.</param>
-    /// <param name="onlyToSend">Whether to return only events that the other nodes do not record themselves.</param>
+    /// <param name="onlyToSend">True to return only events that the other nodes do not record themselves.</param>
     internal EventPage Read(Guid log, long after, bool onlyToSend = false)
     {
         lock (_lock)
         {
             long from = log == _id ? after : 0;
-            return new EventPage(
-                _id,
-                _revision,
-                [
-                    .. _events
-                        .Values.Where(stored => stored.Revision > from && (stored.IsToSend || !onlyToSend))
-                        .Select(static stored => stored.Event),
-                ]
-            );
+            IEnumerable<StoredEvent> unread = _events.Values.Where(stored => stored.Revision > from);
+            if (onlyToSend)
+            {
+                unread = unread.Where(static stored => stored.IsToSend);
+            }
+
+            return new EventPage(_id, _revision, [.. unread.Select(static stored => stored.Event)]);
         }
     }
 
-    private bool IsAdmitted(string kind)
+    private string NextEventId()
+    {
+        _ownEventCount++;
+        return $"{Node}-{_id.ToString()[..8]}-{_ownEventCount}";
+    }
+
+    // Counts an event of this kind. Returns false if there were too many in the current minute.
+    private bool TryCountEvent(string kind)
     {
         (long since, int count) = _rates.GetValueOrDefault(kind);
-        _rates[kind] =
-            count == 0 || _time.GetElapsedTime(since) >= Minute ? (_time.GetTimestamp(), 1) : (since, count + 1);
-        return _rates[kind].Count <= MaxPerMinute;
+        if (count == 0 || _time.GetElapsedTime(since) >= Minute)
+        {
+            since = _time.GetTimestamp();
+            count = 0;
+        }
+
+        count++;
+        _rates[kind] = (since, count);
+        return count <= MaxPerMinute;
     }
 
     // Several nodes record the start or end of a node. The earliest time counts, so that all nodes agree.
-    private void Store(ClusterEvent one, bool isToSend)
+    private void Store(ClusterEvent clusterEvent, bool isToSend)
     {
-        if (_events.TryGetValue(one.Id, out Stored? known) && known.Event.Time <= one.Time)
+        if (_events.TryGetValue(clusterEvent.Id, out StoredEvent? known) && known.Event.Time <= clusterEvent.Time)
         {
             return;
         }
 
-        _events[one.Id] = new Stored(one, ++_revision, isToSend);
+        _revision++;
+        _events[clusterEvent.Id] = new StoredEvent(clusterEvent, _revision, isToSend);
     }
 
     // The most frequent kind loses its oldest event, so that refused connections do not displace elections.
@@ -172,17 +182,19 @@ public sealed class EventLog
         [
             .. _events
                 .Values.Select(static stored => stored.Event)
-                .OrderBy(static one => one.Time)
-                .ThenBy(static one => one.Id, StringComparer.Ordinal)
-                .GroupBy(static one => one.Kind, StringComparer.Ordinal)
+                .OrderBy(static clusterEvent => clusterEvent.Time)
+                .ThenBy(static clusterEvent => clusterEvent.Id, StringComparer.Ordinal)
+                .GroupBy(static clusterEvent => clusterEvent.Kind, StringComparer.Ordinal)
                 .OrderBy(static kind => kind.Key, StringComparer.Ordinal)
                 .Select(static kind => new Queue<ClusterEvent>(kind)),
         ];
         while (_events.Count > IClusterEvents.MaxEvents)
         {
-            _events.Remove(kinds.MaxBy(static kind => kind.Count)!.Dequeue().Id);
+            Queue<ClusterEvent> mostFrequent = kinds.MaxBy(static kind => kind.Count)!;
+            ClusterEvent oldest = mostFrequent.Dequeue();
+            _events.Remove(oldest.Id);
         }
     }
 
-    private sealed record Stored(ClusterEvent Event, long Revision, bool IsToSend);
+    private sealed record StoredEvent(ClusterEvent Event, long Revision, bool IsToSend);
 }

@@ -14,7 +14,7 @@ internal sealed partial class MembershipEvents(
 {
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        // Nodes that were there before are no news, except for this one.
+        // Do not report the nodes that joined earlier. But report the join of this node, so leave it out here.
         Dictionary<SiloAddress, SiloStatus> known = membership
             .CurrentSnapshot.Members.Values.Where(member => !member.SiloAddress.Equals(local.SiloAddress))
             .ToDictionary(static member => member.SiloAddress, static member => member.Status);

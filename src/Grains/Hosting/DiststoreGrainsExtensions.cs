@@ -19,7 +19,7 @@ namespace Diststore.Grains.Hosting;
 /// <summary>Adds a node and its grains to a silo.</summary>
 public static class DiststoreGrainsExtensions
 {
-    /// <summary>How often a live silo updates its row in the membership table.</summary>
+    /// <summary>The period at which a live silo updates its row in the membership table.</summary>
     public static readonly TimeSpan AliveReportPeriod = TimeSpan.FromSeconds(5);
 
     // For the parts of a message other than the value: key, view and headers.
@@ -28,8 +28,8 @@ public static class DiststoreGrainsExtensions
     /// <summary>
     /// Makes the silo a node, and adapts Orleans to it: its timeouts, its background work, and what gateways may call.
     /// The silo must register an <see cref="IStore"/>, an <see cref="IDatagrams"/>, an <see cref="IViewStorage"/> and
-    /// an <see cref="IRequestStats"/>. The silo's name must be the node's name. An <see cref="EventLog"/> that is
-    /// registered before is used.
+    /// an <see cref="IRequestStats"/>. The silo's name must be the node's name. If it has registered an
+    /// <see cref="EventLog"/>, the node uses that one.
     /// </summary>
     public static ISiloBuilder AddDiststoreGrains(this ISiloBuilder builder, NodeSettings settings, int maxValueBytes)
     {

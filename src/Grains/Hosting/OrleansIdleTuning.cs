@@ -8,7 +8,9 @@ namespace Diststore.Grains.Hosting;
 /// <summary>Reduces the background work of Orleans in an idle silo (docs/performance.md).</summary>
 internal static class OrleansIdleTuning
 {
-    /// <summary>How often a silo publishes its load. Only placement by load needs it, which is not used here.</summary>
+    /// <summary>
+    /// The period at which a silo publishes its load. Only placement by load needs it, which is not used here.
+    /// </summary>
     private static readonly TimeSpan LoadPeriod = TimeSpan.FromMinutes(10);
 
     public static void AddOrleansIdleTuning(this IServiceCollection services)

@@ -15,7 +15,9 @@ internal enum DatagramType : byte
     /// <summary>A response: the sender has the key as a local-only entry.</summary>
     HaveLocal = 3,
 
-    /// <summary>A response of a master: it does not have the key. A hint only; "not found" takes a call.</summary>
+    /// <summary>
+    /// A response of a master: it does not have the key. Only a call to the primary can confirm that.
+    /// </summary>
     None = 4,
 
     /// <summary>Keys that have changed. Older copies can be dropped.</summary>
@@ -34,10 +36,10 @@ internal readonly record struct Datagram(DatagramType Type, ulong Sender, ulong 
     /// <summary>The key of a <see cref="DatagramType.WhoHas"/>.</summary>
     public string? Key { get; init; }
 
-    /// <summary>Whether a <see cref="DatagramType.WhoHas"/> also searches local-only entries.</summary>
+    /// <summary>True if a <see cref="DatagramType.WhoHas"/> also searches local-only entries.</summary>
     public bool IncludingLocalOnly { get; init; }
 
-    /// <summary>Whether all holders should respond to a <see cref="DatagramType.WhoHas"/>, not only a sample.</summary>
+    /// <summary>True if all holders should respond to a <see cref="DatagramType.WhoHas"/>, not only a sample.</summary>
     public bool AsksEveryNode { get; init; }
 
     /// <summary>The changes in an <see cref="DatagramType.Invalidation"/>; otherwise default.</summary>

@@ -9,6 +9,7 @@ internal sealed class DatagramChannel(
     ITransport transport
 )
 {
+    // The first key signs, and every key is accepted. An empty key means that datagrams have no HMAC.
     private readonly ReadOnlyMemory<byte>[] _keys =
         clusterKeys.Count == 0 ? [ReadOnlyMemory<byte>.Empty] : [.. clusterKeys];
     private readonly ulong _sender = DatagramCodec.SenderOf(name);
@@ -45,9 +46,17 @@ internal sealed class DatagramChannel(
 
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
         ChangedKey[] changes = [.. batch.Changes];
-        for (ReadOnlySpan<ChangedKey> rest = changes; !rest.IsEmpty; )
+        ReadOnlySpan<ChangedKey> rest = changes;
+        while (!rest.IsEmpty)
         {
-            int length = DatagramCodec.WriteInvalidation(datagram, _keys[0].Span, _sender, 0, rest, out int written);
+            int length = DatagramCodec.WriteInvalidation(
+                datagram,
+                _keys[0].Span,
+                _sender,
+                requestId: 0,
+                rest,
+                out int written
+            );
             transport.Multicast(datagram[..length]);
             rest = rest[written..];
         }

@@ -35,18 +35,18 @@ internal static class DatagramCodec
 
     internal const byte Format = 1;
 
-    private const int SenderAt = 6;
-    private const int RequestAt = 14;
+    private const int SenderOffset = 6;
+    private const int RequestIdOffset = 14;
     private const int HeaderBytes = 22;
     private const byte LocalOnlyFlag = 1;
     private const byte EveryNodeFlag = 2;
-    private const int TypeAt = 5;
+    private const int TypeOffset = 5;
     private const int MacBytes = 16;
     private const int PositionBytes = 16;
     private const int QueryBytes = 3; // flags and key length
 
     // Throws on lone surrogates, which KeyRules reject.
-    private static readonly UTF8Encoding Strict = new(
+    private static readonly UTF8Encoding StrictUtf8 = new(
         encoderShouldEmitUTF8Identifier: false,
         throwOnInvalidBytes: true
     );
@@ -61,14 +61,14 @@ internal static class DatagramCodec
         return BinaryPrimitives.ReadUInt64BigEndian(hash);
     }
 
-    /// <summary>Writes a query. Returns the length of the datagram in bytes, as all methods below.</summary>
+    /// <summary>Writes a query. Returns the length of the datagram in bytes.</summary>
     /// <param name="destination">At least <see cref="MaxBytes"/> long.</param>
     /// <param name="clusterKey">Authenticates the datagram; empty for none.</param>
     /// <param name="sender">This node's id, see <see cref="SenderOf"/>.</param>
     /// <param name="requestId">The id that responses repeat.</param>
     /// <param name="key">A key that conforms to <see cref="KeyRules"/>.</param>
-    /// <param name="includingLocalOnly">Whether to search local-only entries too.</param>
-    /// <param name="asksEveryNode">Whether all holders should respond, not only a sample.</param>
+    /// <param name="includingLocalOnly">True to search local-only entries too.</param>
+    /// <param name="asksEveryNode">True if all holders should respond, not only a sample.</param>
     public static int WriteWhoHas(
         Span<byte> destination,
         ReadOnlySpan<byte> clusterKey,
@@ -80,11 +80,23 @@ internal static class DatagramCodec
     )
     {
         Span<byte> body = WriteHeader(destination, DatagramType.WhoHas, sender, requestId);
-        body[0] = (byte)((includingLocalOnly ? LocalOnlyFlag : 0) | (asksEveryNode ? EveryNodeFlag : 0));
-        return AppendMac(destination, clusterKey, QueryBytes + WriteKey(body[1..], key));
+        byte flags = 0;
+        if (includingLocalOnly)
+        {
+            flags |= LocalOnlyFlag;
+        }
+
+        if (asksEveryNode)
+        {
+            flags |= EveryNodeFlag;
+        }
+
+        body[0] = flags;
+        int keyBytes = WriteKey(body[1..], key);
+        return AppendMac(destination, clusterKey, QueryBytes + keyBytes);
     }
 
-    /// <summary>Writes the response to a query. Its type says all.</summary>
+    /// <summary>Writes the response to a query. It has no body: its type is the answer.</summary>
     public static int WriteResponse(
         Span<byte> destination,
         ReadOnlySpan<byte> clusterKey,
@@ -94,7 +106,7 @@ internal static class DatagramCodec
     )
     {
         WriteHeader(destination, type, sender, requestId);
-        return AppendMac(destination, clusterKey, 0);
+        return AppendMac(destination, clusterKey, bodyBytes: 0);
     }
 
     /// <summary>Writes as many changes as fit, at least one. <paramref name="written"/> is their number.</summary>
@@ -110,11 +122,11 @@ internal static class DatagramCodec
         ArgumentOutOfRangeException.ThrowIfZero(changes.Length);
         Span<byte> body = WriteHeader(destination, DatagramType.Invalidation, sender, requestId);
         int maxLength = MaxBytes - HeaderBytes - (clusterKey.IsEmpty ? 0 : MacBytes);
-        int length = 1;
+        int length = 1; // the first byte is the count
         written = 0;
         foreach (ChangedKey change in changes)
         {
-            int bytes = sizeof(ushort) + Strict.GetByteCount(change.Key) + PositionBytes;
+            int bytes = sizeof(ushort) + StrictUtf8.GetByteCount(change.Key) + PositionBytes;
             if (written == MaxChanges || length + bytes > maxLength)
             {
                 break;
@@ -137,32 +149,36 @@ internal static class DatagramCodec
     public static bool TryRead(ReadOnlySpan<byte> source, ReadOnlySpan<byte> clusterKey, out Datagram datagram)
     {
         datagram = default;
-        if (
-            source.Length > MaxBytes
-            || !source.StartsWith(Magic)
-            || !TryRemoveMac(ref source, clusterKey)
-            || source.Length < HeaderBytes
-            || source[Magic.Length] != Format
-        )
+        if (source.Length > MaxBytes || !source.StartsWith(Magic))
+        {
+            return false;
+        }
+
+        if (!TryRemoveMac(ref source, clusterKey))
+        {
+            return false;
+        }
+
+        if (source.Length < HeaderBytes || source[Magic.Length] != Format)
         {
             return false;
         }
 
         var header = new Datagram(
-            (DatagramType)source[TypeAt],
-            BinaryPrimitives.ReadUInt64BigEndian(source[SenderAt..]),
-            BinaryPrimitives.ReadUInt64BigEndian(source[RequestAt..])
+            (DatagramType)source[TypeOffset],
+            BinaryPrimitives.ReadUInt64BigEndian(source[SenderOffset..]),
+            BinaryPrimitives.ReadUInt64BigEndian(source[RequestIdOffset..])
         );
         ReadOnlySpan<byte> body = source[HeaderBytes..];
-        bool isRead = header.Type switch
+        bool isValid = header.Type switch
         {
             DatagramType.WhoHas => TryReadWhoHas(body, ref header),
             DatagramType.Have or DatagramType.HaveLocal or DatagramType.None or DatagramType.NoneLocal => body.IsEmpty,
             DatagramType.Invalidation => TryReadInvalidation(body, ref header),
             _ => false,
         };
-        datagram = isRead ? header : default;
-        return isRead;
+        datagram = isValid ? header : default;
+        return isValid;
     }
 
     private static bool TryReadWhoHas(ReadOnlySpan<byte> body, ref Datagram datagram)
@@ -217,15 +233,15 @@ internal static class DatagramCodec
         ArgumentOutOfRangeException.ThrowIfLessThan(destination.Length, MaxBytes, nameof(destination));
         Magic.CopyTo(destination);
         destination[Magic.Length] = Format;
-        destination[TypeAt] = (byte)type;
-        BinaryPrimitives.WriteUInt64BigEndian(destination[SenderAt..], sender);
-        BinaryPrimitives.WriteUInt64BigEndian(destination[RequestAt..], requestId);
+        destination[TypeOffset] = (byte)type;
+        BinaryPrimitives.WriteUInt64BigEndian(destination[SenderOffset..], sender);
+        BinaryPrimitives.WriteUInt64BigEndian(destination[RequestIdOffset..], requestId);
         return destination[HeaderBytes..];
     }
 
     private static int WriteKey(Span<byte> destination, string key)
     {
-        int length = Strict.GetBytes(key, destination[sizeof(ushort)..]);
+        int length = StrictUtf8.GetBytes(key, destination[sizeof(ushort)..]);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(length, KeyRules.MaxBytes, nameof(key));
         BinaryPrimitives.WriteUInt16BigEndian(destination, (ushort)length);
         return length;
@@ -245,7 +261,7 @@ internal static class DatagramCodec
             return length;
         }
 
-        Mac(clusterKey, destination[..length], destination.Slice(length, MacBytes));
+        ComputeMac(clusterKey, destination[..length], destination.Slice(length, MacBytes));
         return length + MacBytes;
     }
 
@@ -263,13 +279,13 @@ internal static class DatagramCodec
         }
 
         Span<byte> expected = stackalloc byte[MacBytes];
-        Mac(clusterKey, source[..^MacBytes], expected);
+        ComputeMac(clusterKey, source[..^MacBytes], expected);
         bool isValid = CryptographicOperations.FixedTimeEquals(expected, source[^MacBytes..]);
         source = source[..^MacBytes];
         return isValid;
     }
 
-    private static void Mac(ReadOnlySpan<byte> clusterKey, ReadOnlySpan<byte> message, Span<byte> destination)
+    private static void ComputeMac(ReadOnlySpan<byte> clusterKey, ReadOnlySpan<byte> message, Span<byte> destination)
     {
         Span<byte> hash = stackalloc byte[HMACSHA256.HashSizeInBytes];
         HMACSHA256.HashData(clusterKey, message, hash);
@@ -279,11 +295,12 @@ internal static class DatagramCodec
     private static bool TryReadKey(ref ReadOnlySpan<byte> source, [NotNullWhen(true)] out string? key)
     {
         key = null;
-        if (
-            !BinaryPrimitives.TryReadUInt16BigEndian(source, out ushort length)
-            || length > KeyRules.MaxBytes
-            || length > source.Length - sizeof(ushort)
-        )
+        if (!BinaryPrimitives.TryReadUInt16BigEndian(source, out ushort length))
+        {
+            return false;
+        }
+
+        if (length > KeyRules.MaxBytes || length > source.Length - sizeof(ushort))
         {
             return false;
         }

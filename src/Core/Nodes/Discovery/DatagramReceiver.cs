@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes.Polling;
 using Diststore.Core.Replication;
@@ -15,12 +14,12 @@ internal sealed class DatagramReceiver(
     GatewayInvalidationFeed gatewayFeed
 )
 {
-    // Datagrams in progress. Queries read the store, the others wait for the scheduler. Excess ones are dropped.
+    // Limits for datagrams in progress; further ones are dropped. Queries wait for the store, others for the scheduler.
     private const int MaxActiveQueries = 512;
     private const int MaxActiveDatagrams = 4096;
 
-    private readonly StrongBox<int> _activeQueries = new(); // who-has queries in progress
-    private readonly StrongBox<int> _activeDatagrams = new(); // other datagrams in progress
+    private readonly ActiveCount _activeQueries = new(MaxActiveQueries);
+    private readonly ActiveCount _activeDatagrams = new(MaxActiveDatagrams);
 
     /// <summary>Handles a datagram from the live node <paramref name="sender"/>.</summary>
     public void Receive(string sender, ReadOnlySpan<byte> datagram)
@@ -32,28 +31,28 @@ internal sealed class DatagramReceiver(
         }
 
         bool isQuery = message.Type == DatagramType.WhoHas;
-        StrongBox<int> active = isQuery ? _activeQueries : _activeDatagrams;
-        if (Volatile.Read(ref active.Value) >= (isQuery ? MaxActiveQueries : MaxActiveDatagrams))
+        ActiveCount active = isQuery ? _activeQueries : _activeDatagrams;
+        if (active.IsAtLimit)
         {
             context.Instruments.DatagramRefused();
             return;
         }
 
-        Interlocked.Increment(ref active.Value);
+        active.Increment();
         ValueTask handling = isQuery
             ? responder.HandleAsync(sender, message)
-            : new ValueTask(HandleAsync(sender, message));
+            : new ValueTask(HandleOnSchedulerAsync(sender, message));
         if (handling.IsCompletedSuccessfully)
         {
             // Most queries complete at once: the key is in memory, or not on this node.
-            Interlocked.Decrement(ref active.Value);
+            active.Decrement();
             return;
         }
 
         Task handled = handling.AsTask();
         context.RunInBackground(handled);
         handled.ContinueWith(
-            static (_, active) => Interlocked.Decrement(ref ((StrongBox<int>)active!).Value),
+            static (_, state) => ((ActiveCount)state!).Decrement(),
             active,
             CancellationToken.None,
             TaskContinuationOptions.ExecuteSynchronously,
@@ -61,12 +60,22 @@ internal sealed class DatagramReceiver(
         );
     }
 
-    private Task<bool> HandleAsync(string sender, Datagram datagram) =>
+    private Task<bool> HandleOnSchedulerAsync(string sender, Datagram datagram) =>
         context.OnSchedulerAsync(() =>
-            datagram.Type == DatagramType.Invalidation ? OnInvalidation(datagram) : OnQueryAnswer(sender, datagram)
-        );
+        {
+            if (datagram.Type == DatagramType.Invalidation)
+            {
+                OnInvalidation(datagram);
+            }
+            else
+            {
+                queries.OnResponse(sender, datagram.Type, datagram.RequestId);
+            }
 
-    private Task<bool> OnInvalidation(Datagram invalidation)
+            return Task.FromResult(true);
+        });
+
+    private void OnInvalidation(Datagram invalidation)
     {
         foreach (ChangedKey change in invalidation.Changes)
         {
@@ -74,12 +83,17 @@ internal sealed class DatagramReceiver(
         }
 
         gatewayFeed.OnInvalidation(invalidation.Changes.AsSpan());
-        return Task.FromResult(true);
     }
 
-    private Task<bool> OnQueryAnswer(string sender, Datagram answer)
+    // Counts the datagrams of one kind that are in progress. Thread-safe.
+    private sealed class ActiveCount(int limit)
     {
-        queries.OnResponse(sender, answer.Type, answer.RequestId);
-        return Task.FromResult(true);
+        private int _count;
+
+        public bool IsAtLimit => Volatile.Read(ref _count) >= limit;
+
+        public void Increment() => Interlocked.Increment(ref _count);
+
+        public void Decrement() => Interlocked.Decrement(ref _count);
     }
 }

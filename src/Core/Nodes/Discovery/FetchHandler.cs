@@ -17,27 +17,34 @@ internal sealed class FetchHandler(RoleManager roleManager, LocalLookup localLoo
             return await primary.Reads.FetchAsync(requests);
         }
 
-        IReadOnlyList<LookupResult> found = await localLookup.FindManyAsync(
-            [.. requests.Select(static request => request.Key)],
-            BatchLimits.MaxResponseBytes
-        );
-        return [.. requests.Select((request, i) => i < found.Count ? ToReply(request, found[i]) : null)];
+        string[] keys = [.. requests.Select(static request => request.Key)];
+        IReadOnlyList<LookupResult> found = await localLookup.FindManyAsync(keys, BatchLimits.MaxResponseBytes);
+        var replies = new FetchReply?[requests.Length];
+        for (int i = 0; i < found.Count; i++)
+        {
+            replies[i] = ToReply(requests[i], found[i]);
+        }
+
+        return replies;
     }
 
     // The remaining time to live comes from the lookup: this node cannot compare its clock with the primary's.
-    private FetchReply ToReply(FetchRequest request, LookupResult found) =>
-        !request.IsStrong
-        && found.Entry is not null
-        && found.Age <= request.MaxAge
-        && found.CompleteThrough.Sequence >= request.MinSequence
-            ? new FetchReply(
-                FetchStatus.Found,
-                found.Entry,
-                null,
-                found.RemainingTimeToLive,
-                found.CompleteThrough,
-                found.Age,
-                History: found.History
-            )
-            : new FetchReply(FetchStatus.Unknown, View: roleManager.Views.Newest);
+    private FetchReply ToReply(FetchRequest request, LookupResult found)
+    {
+        bool isFreshEnough = found.Age <= request.MaxAge && found.CompleteThrough.Sequence >= request.MinSequence;
+        if (request.IsStrong || found.Entry is null || !isFreshEnough)
+        {
+            return new FetchReply(FetchStatus.Unknown, View: roleManager.Views.Newest);
+        }
+
+        return new FetchReply(
+            FetchStatus.Found,
+            found.Entry,
+            View: null,
+            found.RemainingTimeToLive,
+            found.CompleteThrough,
+            found.Age,
+            History: found.History
+        );
+    }
 }

@@ -6,8 +6,8 @@ namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>The result of a search for a local-only entry.</summary>
 /// <param name="Entry">The entry, if it was found.</param>
-/// <param name="Silent">A node that may have the key but does not answer. The key may then exist.</param>
-internal readonly record struct LocalSearchResult(Entry? Entry, string? Silent = null);
+/// <param name="SilentNode">A node that may have the key but does not answer. The key may then exist.</param>
+internal readonly record struct LocalSearchResult(Entry? Entry, string? SilentNode = null);
 
 /// <summary>
 /// Searches the local-only entries of all nodes for a key that the masters do not have: first this node, then the nodes
@@ -19,7 +19,7 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
     /// <summary>The maximum number of concurrent calls of a search.</summary>
     public const int MaxCalls = 64;
 
-    // Counts from the query. A later response is most likely lost.
+    // The wait for responses, from the sending of the query. A response that has not arrived by then is probably lost.
     private static readonly TimeSpan DatagramTimeout = TimeSpan.FromMilliseconds(10);
 
     /// <summary>Searches for a key.</summary>
@@ -33,24 +33,27 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
             return new LocalSearchResult(own);
         }
 
-        List<string> silent =
-        [
-            .. (candidates ?? context.Transport.Members).Where(node => node != context.Settings.Name),
-        ];
-        return query is not null && await FindByQueryAsync(key, query, silent) is { } found
-            ? new LocalSearchResult(found)
-            : await FindByCallsAsync(key, silent);
+        candidates ??= context.Transport.Members;
+        List<string> unanswered = [.. candidates.Where(node => node != context.Settings.Name)];
+        if (query is not null && await FindByQueryAsync(key, query, unanswered) is { } found)
+        {
+            return new LocalSearchResult(found);
+        }
+
+        return await FindByCallsAsync(key, unanswered);
     }
 
-    // Removes the nodes that respond from the silent ones.
-    private async Task<Entry?> FindByQueryAsync(string key, WhoHasQuery query, List<string> silent)
+    // Fetches from the nodes that respond to the query. Removes each node that lacks the key from the unanswered ones.
+    private async Task<Entry?> FindByQueryAsync(string key, WhoHasQuery query, List<string> unanswered)
     {
-        for (int next = 0; ; )
+        int nextHolder = 0;
+        while (true)
         {
-            silent.RemoveAll(query.HasNoneLocal);
-            if (next < query.LocalHolders.Count)
+            unanswered.RemoveAll(query.HasNoneLocal);
+            if (nextHolder < query.LocalHolders.Count)
             {
-                string holder = query.LocalHolders[next++];
+                string holder = query.LocalHolders[nextHolder];
+                nextHolder++;
                 LocalReply? reply = await FetchAsync(holder, key);
                 if (reply?.Entry is { } entry)
                 {
@@ -59,24 +62,24 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
 
                 if (reply is not null)
                 {
-                    silent.Remove(holder);
+                    unanswered.Remove(holder);
                 }
             }
-            else if (silent.Count == 0 || !await query.WaitAsync(DatagramTimeout, context.Time, context.Stopping))
+            else if (unanswered.Count == 0 || !await query.WaitAsync(DatagramTimeout, context.Time, context.Stopping))
             {
                 return null;
             }
         }
     }
 
-    private async Task<LocalSearchResult> FindByCallsAsync(string key, List<string> silent)
+    private async Task<LocalSearchResult> FindByCallsAsync(string key, List<string> unanswered)
     {
         long started = context.Time.GetTimestamp();
-        while (silent.Count > 0)
+        while (unanswered.Count > 0)
         {
-            foreach (string[] nodes in silent.ToArray().Chunk(MaxCalls))
+            foreach (string[] nodes in unanswered.ToArray().Chunk(MaxCalls))
             {
-                if (await CallAsync(key, nodes, silent) is { } found)
+                if (await FetchFromAnyAsync(key, nodes, unanswered) is { } found)
                 {
                     return new LocalSearchResult(found);
                 }
@@ -85,23 +88,25 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
             // A node that has left the cluster has taken its entries with it. A node that was never a member here may
             // have joined a moment ago: the primary can learn of members earlier.
             context.RecordMembers();
-            silent.RemoveAll(node => context.HasLeft(node));
-            if (silent.Count > 0 && context.Time.GetElapsedTime(started) >= locator.Timeout)
+            unanswered.RemoveAll(node => context.HasLeft(node));
+            if (unanswered.Count == 0)
             {
-                return new LocalSearchResult(null, silent[0]);
+                break;
             }
 
-            if (silent.Count > 0)
+            if (context.Time.GetElapsedTime(started) >= locator.Timeout)
             {
-                await context.Delay(NodeContext.RetryPause);
+                return new LocalSearchResult(Entry: null, SilentNode: unanswered[0]);
             }
+
+            await context.Delay(NodeContext.RetryPause);
         }
 
-        return default;
+        return new LocalSearchResult(Entry: null);
     }
 
     // Returns the first entry found, without waiting for the other nodes.
-    private async Task<Entry?> CallAsync(string key, string[] nodes, List<string> silent)
+    private async Task<Entry?> FetchFromAnyAsync(string key, string[] nodes, List<string> unanswered)
     {
         List<Task<(string Node, LocalReply? Reply)>> calls = [.. nodes.Select(FetchFromAsync)];
         while (calls.Count > 0)
@@ -117,7 +122,7 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
 
             if (reply is not null)
             {
-                silent.Remove(node);
+                unanswered.Remove(node);
             }
         }
 

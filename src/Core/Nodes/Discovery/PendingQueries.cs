@@ -4,7 +4,7 @@ namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>
 /// The who-has queries of this node that are in progress. A response is matched by the random id of its query, or
-/// dropped. Responses are hints: they point to a holder, or save time. Node scheduler only.
+/// dropped. Responses are hints: they name a holder, or end the wait for one. Node scheduler only.
 /// </summary>
 internal sealed class PendingQueries(NodeContext context, DatagramChannel channel)
 {
@@ -21,12 +21,8 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
             return null;
         }
 
-        var query = new WhoHasQuery(
-            (ulong)context.Random.NextInt64(long.MinValue, long.MaxValue),
-            key,
-            includingLocalOnly,
-            context.Time.GetTimestamp()
-        );
+        ulong id = (ulong)context.Random.NextInt64(long.MinValue, long.MaxValue);
+        var query = new WhoHasQuery(id, key, includingLocalOnly, context.Time.GetTimestamp());
         _pending[query.Id] = query;
         channel.SendWhoHas(query.Id, key, includingLocalOnly, asksEveryNode: false);
         context.Instruments.QuerySent();
@@ -76,7 +72,7 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
                 query.AddNoneLocal(sender);
                 break;
             case DatagramType.None:
-                query.AddNone();
+                query.OnMasterHasNone();
                 break;
         }
     }

@@ -6,12 +6,12 @@ namespace Diststore.Core.Nodes.Discovery;
 /// </summary>
 /// <param name="Self">The node's id as a sender.</param>
 /// <param name="MaxHash">The node handles queries with at most this hash; <see cref="uint.MaxValue"/> for all.</param>
-/// <param name="HoldsLocalOnly">Whether the node handles all queries that include local-only entries.</param>
+/// <param name="HoldsLocalOnly">True if the node handles all queries that include local-only entries.</param>
 internal readonly record struct QuerySampler(ulong Self, uint MaxHash, bool HoldsLocalOnly)
 {
     /// <summary>
-    /// The average number of nodes in a sample, without the masters. Masters handle every query, so a sample may lack a
-    /// holder.
+    /// The average number of nodes in a sample, without the masters. Masters handle every query, so it is harmless if a
+    /// sample has no holder.
     /// </summary>
     public const int SampleSize = 4;
 
@@ -19,12 +19,17 @@ internal readonly record struct QuerySampler(ulong Self, uint MaxHash, bool Hold
     public static bool IsSampling(int members) => members > SampleSize;
 
     /// <summary>Creates the sampler of a node.</summary>
-    public static QuerySampler Of(ulong self, int members, bool isMaster, bool holdsLocalOnly) =>
-        new(
-            self,
-            isMaster || !IsSampling(members) ? uint.MaxValue : (uint)(((ulong)SampleSize << 32) / (ulong)members),
-            holdsLocalOnly
-        );
+    public static QuerySampler Of(ulong self, int members, bool isMaster, bool holdsLocalOnly)
+    {
+        if (isMaster || !IsSampling(members))
+        {
+            return new QuerySampler(self, MaxHash: uint.MaxValue, holdsLocalOnly);
+        }
+
+        // The fraction SampleSize / members of all 2^32 hashes.
+        uint maxHash = (uint)(((ulong)SampleSize << 32) / (ulong)members);
+        return new QuerySampler(self, maxHash, holdsLocalOnly);
+    }
 
     /// <summary>Returns whether the node is in the sample of a query. Masters always are.</summary>
     public bool IsSampled(ulong requestId)
@@ -37,6 +42,9 @@ internal readonly record struct QuerySampler(ulong Self, uint MaxHash, bool Hold
     }
 
     /// <summary>Returns whether the node handles a who-has query.</summary>
-    public bool Accepts(in Datagram query) =>
-        query.AsksEveryNode || (HoldsLocalOnly && query.IncludingLocalOnly) || IsSampled(query.RequestId);
+    public bool Accepts(in Datagram query)
+    {
+        bool mayHoldLocalOnly = HoldsLocalOnly && query.IncludingLocalOnly;
+        return query.AsksEveryNode || mayHoldLocalOnly || IsSampled(query.RequestId);
+    }
 }

@@ -17,16 +17,18 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
 
     public string Key => key;
 
-    /// <summary>Whether the query includes local-only entries.</summary>
+    /// <summary>True if the query includes local-only entries.</summary>
     public bool IncludesLocalOnly => includesLocalOnly;
 
-    /// <summary>Whether a master has responded that it does not have the key. A hint to ask the primary now.</summary>
+    /// <summary>
+    /// True if a master has responded that it does not have the key. The reader then asks the primary.
+    /// </summary>
     public bool MasterHasNone { get; private set; }
 
-    /// <summary>Whether there was any response.</summary>
+    /// <summary>True if there was any response.</summary>
     public bool IsAnswered { get; private set; }
 
-    /// <summary>Whether the query was sent again, to all holders instead of a sample.</summary>
+    /// <summary>True if the query was sent again, to all holders instead of a sample.</summary>
     public bool AsksEveryNode { get; private set; }
 
     /// <summary>The nodes that have the key as a local-only entry.</summary>
@@ -60,14 +62,14 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
 
     public void AddNoneLocal(string node)
     {
-        // A primary never names more nodes than this. The search calls the others.
+        // The primary never lists more nodes with local-only entries than this. LocalSearch calls any further node.
         if (_withoutLocal.Count < LocalEntriesDirectory.MaxNamed && _withoutLocal.Add(node))
         {
             NotifyChanged();
         }
     }
 
-    public void AddNone()
+    public void OnMasterHasNone()
     {
         MasterHasNone = true;
         NotifyChanged();

@@ -30,7 +30,8 @@ internal sealed class WhoHasResponder(
             return;
         }
 
-        (ulong id, string key, bool includingLocalOnly) = (query.RequestId, query.Key!, query.IncludingLocalOnly);
+        ulong id = query.RequestId;
+        string key = query.Key!;
         TimeSpan? age = await localLookup.FindAgeAsync(key);
         if (age <= context.Settings.MaxStaleness)
         {
@@ -42,13 +43,13 @@ internal sealed class WhoHasResponder(
             return;
         }
 
-        if (includingLocalOnly && await context.Store.ReadLocalOnlyAsync(key) is not null)
+        if (query.IncludingLocalOnly && await context.Store.ReadLocalOnlyAsync(key) is not null)
         {
             channel.SendResponse(sender, id, DatagramType.HaveLocal);
         }
-        else if (includingLocalOnly && context.Store.State.LocalEntries > 0)
+        else if (query.IncludingLocalOnly && context.Store.State.LocalEntries > 0)
         {
-            // The primary names only nodes with local-only entries, so a reader does not wait for the others.
+            // Only nodes with local-only entries send this, because the reader waits only for such nodes.
             channel.SendResponse(sender, id, DatagramType.NoneLocal);
         }
 

@@ -15,7 +15,7 @@ namespace Diststore.Core.Nodes.Health;
 /// <param name="context">The node's services.</param>
 /// <param name="views">The views that this node knows.</param>
 /// <param name="locator">Requests the election of the first masters.</param>
-/// <param name="ping">Pings a node, including this one. Gives <see langword="null"/> without a reply.</param>
+/// <param name="ping">Pings a node, including this one. Returns <see langword="null"/> without a reply.</param>
 internal sealed class ClusterObserver(
     NodeContext context,
     ViewTracker views,
@@ -29,21 +29,25 @@ internal sealed class ClusterObserver(
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
 
     // Longer than two rounds. Replies are older only if this process was paused.
-    private static readonly TimeSpan ReachedLimit = 3 * Period;
+    private static readonly TimeSpan MaxReachedAge = 3 * Period;
 
     private readonly IsolationCheck _isolation = new(context);
     private volatile Availability _now = Availability.Joined;
     private volatile PingReply? _primary;
     private FrozenDictionary<Guid, MissingMaster> _missing = FrozenDictionary<Guid, MissingMaster>.Empty; // by store id
-    private RegistryState _registry;
+    private RegistryState _registryState;
     private bool _isViewMissing; // the registry replied that it has no view
-    private string? _awaited; // the master that must reply before the registry restores a lost view
-    private OlderStore? _older; // refused as the primary; may be outdated while there is one
-    private long _seenEpoch; // of the newest view at the last update
+    private string? _awaitedMaster; // the master that must reply before the registry restores a lost view
+
+    // The store that the registry refused as the primary. It can be out of date while a primary exists.
+    private OlderStore? _olderStore;
+    private long _seenEpoch; // the epoch of the newest view at the last update
     private long _checkedEpoch; // a view up to this epoch existed when the registry last replied
-    private string? _conflict; // the one that was logged last
+    private string? _loggedConflict;
     private bool _wasPrimarySilent; // at the last update
-    private WriteRefusal _limit; // the limit of the store that was reached last; None since writes are acknowledged
+
+    // The refusal of a full store. It is None again as soon as the cluster accepts writes.
+    private WriteRefusal _storeLimit;
     private int _outageRounds; // rounds in a row without a possible primary, up to RoundsBeforeOutage
     private MasterId[]? _reached; // the nodes that replied in the last round
     private long _reachedAt; // timestamp of that round's start
@@ -54,14 +58,14 @@ internal sealed class ClusterObserver(
     /// <summary>The latest reply of the primary; <see langword="null"/> if it did not reply. Thread-safe.</summary>
     public PingReply? Primary => _primary;
 
-    /// <summary>Whether this node reaches no other node, although it needs one. Thread-safe.</summary>
+    /// <summary>True if this node reaches no other node, although it needs one. Thread-safe.</summary>
     public bool IsIsolated => _isolation.IsIsolated;
 
     /// <summary>
     /// The masters that replied in the last round; <see langword="null"/> if it is too long ago. A reply through a
     /// relay does not count, because a registry or a learner on this node would call directly.
     /// </summary>
-    public MasterId[]? Reached => context.Time.GetElapsedTime(_reachedAt) < ReachedLimit ? _reached : null;
+    public MasterId[]? Reached => context.Time.GetElapsedTime(_reachedAt) < MaxReachedAge ? _reached : null;
 
     /// <summary>Returns whether no master in sync of this view has answered for some rounds.</summary>
     public bool HasLost(MasterView view) =>
@@ -72,27 +76,30 @@ internal sealed class ClusterObserver(
     {
         while (true)
         {
-            // After a failed election this loop tries again, so that requests need not.
-            MasterView? view = locator.HasFailedToElect ? await locator.CurrentAsync(writer: null) : views.Newest;
-            IEnumerable<string> names =
-                view is null || _isViewMissing
-                    ? context.Transport.Members
-                    : view.InSyncSet.Select(static master => master.Name);
+            // After a failed election this loop requests the next one, without waiting for a client's request.
+            MasterView? view = views.Newest;
+            if (locator.HasFailedToElect)
+            {
+                view = await locator.FindViewAsync(writer: null);
+            }
+
+            IEnumerable<string> names = NodesToPing(view);
             long startedAt = context.Time.GetTimestamp();
-            string? relayed = context.Relay?.Primary;
+            string? relayedPrimary = context.Relay?.Primary;
             Task<PingReply?[]> pings = Task.WhenAll(names.Select(ping));
             await CheckRegistryAsync();
-            PingReply?[] replies = await pings;
-            _reached = [.. replies.Select(static one => one?.Id).OfType<MasterId>().Where(id => id.Name != relayed)];
+            PingReply?[] results = await pings;
+            PingReply[] replies = [.. results.OfType<PingReply>()];
+            _reached = [.. replies.Select(static reply => reply.Id).Where(id => id.Name != relayedPrimary)];
             _reachedAt = startedAt;
 
             // If a new view has arrived, its masters were not all pinged. Start again without a pause.
             if (views.Newest == view)
             {
-                _isolation.OnRound(view, replies.OfType<PingReply>());
-                Update([.. replies.OfType<PingReply>()]);
+                _isolation.OnRound(view, replies);
+                Update(replies);
                 LogOutage();
-                LogLimit();
+                LogStoreLimit();
                 await context.DelayToNextPeriod(Period);
             }
         }
@@ -114,27 +121,37 @@ internal sealed class ClusterObserver(
         HashSet<Guid> stores = [.. replies.Select(static reply => reply.Id.StoreId)];
         MasterId[] members = [.. view?.InSyncSet ?? []];
 
-        // A later view was stored since then.
-        bool isViewLost = view?.Epoch <= _checkedEpoch && (_isViewMissing || _awaited is not null);
+        // A view above _checkedEpoch was stored after the registry's last reply, so that reply says nothing about it.
+        bool hasRegistryNoView = _isViewMissing || _awaitedMaster is not null;
+        bool isViewLost = hasRegistryNoView && view?.Epoch <= _checkedEpoch;
         LogConflict(conflict);
         _primary = replies.FirstOrDefault(reply => reply.Id == view?.Primary);
         VoterReport[] voters =
         [
             .. replies.Select(static reply => reply.Voters).Append(context.Settings.Voters()).OfType<VoterReport>(),
         ];
+
+        // Of the nodes with a damaged store, prefer one that knows what a repair could not restore.
         PingReply? damaged = replies
             .Where(static reply => reply.DamagedStores.Any())
             .MaxBy(static reply => reply.LostByDamage is not null);
 
         // A busy primary may miss one ping. An isolated primary answers itself, but the others replace it.
         bool isPrimarySilent = view is not null && _primary is null;
-        bool hasLostPrimary = (isPrimarySilent && _wasPrimarySilent) || (view is not null && IsIsolated);
+        bool isPrimarySilentAgain = isPrimarySilent && _wasPrimarySilent;
+        bool isCutOff = view is not null && IsIsolated;
         _wasPrimarySilent = isPrimarySilent;
+        PrimaryProblems? primaryProblems = null;
+        if (_primary is { } primary)
+        {
+            primaryProblems = primary.Problems ?? PrimaryProblems.Changing;
+        }
+
         _now = Availability.Of(
             new ClusterObservation
             {
                 View = view,
-                Registry = _registry,
+                Registry = _registryState,
                 Conflict = conflict,
                 HasFailedToElect = locator.HasFailedToElect,
                 InSync = [.. members.Where(master => replies.Any(reply => reply.Id == master))],
@@ -142,11 +159,11 @@ internal sealed class ClusterObserver(
                 DamagedAt = damaged?.Id.Name,
                 LostByDamage = damaged?.LostByDamage,
                 IsViewLost = isViewLost,
-                MissingMaster = isViewLost ? _awaited : null,
-                OlderStore = _older,
-                Primary = _primary is { } primary ? primary.Problems ?? PrimaryProblems.Changing : null,
+                MissingMaster = isViewLost ? _awaitedMaster : null,
+                OlderStore = _olderStore,
+                Primary = primaryProblems,
                 Voters = VoterReport.Merge(voters).Voters,
-                HasLostPrimary = hasLostPrimary,
+                HasLostPrimary = isPrimarySilentAgain || isCutOff,
                 PrimaryVoter = _primary?.Voters?.Own,
             }
         );
@@ -154,42 +171,64 @@ internal sealed class ClusterObserver(
         return view is null ? null : new MastersStatus(view, [.. _missing.Values]);
     }
 
-    private FrozenDictionary<Guid, MissingMaster> FindMissing(MasterView? view, HashSet<Guid> stores)
+    private IEnumerable<string> NodesToPing(MasterView? view)
     {
-        IEnumerable<(string Name, Guid StoreId)> expected = view?.InSyncSet.Select(static member =>
-            (member.Name, member.StoreId)
-        ) ?? [];
-        if (view?.Reservation is { } reservation)
+        if (view is null || _isViewMissing)
         {
-            expected = expected.Append((reservation.Name, reservation.StoreId));
+            return context.Transport.Members;
         }
 
-        DateTimeOffset now = context.Time.GetUtcNow();
-        return expected
-            .Where(member => !stores.Contains(member.StoreId))
-            .ToFrozenDictionary(
-                static member => member.StoreId,
-                member => new MissingMaster(
-                    member.Name,
-                    _missing.GetValueOrDefault(member.StoreId)?.Since ?? now,
-                    IsInMaintenance(member.StoreId)
-                )
-            );
-
-        // Only after an orderly stop. A master that is cut off or killed is a failure, even while its maintenance is
-        // announced.
-        bool IsInMaintenance(Guid store) =>
-            view!.Reservation?.StoreId == store && Maintenance.All(view.Maintenance).Any(one => one.StoreId == store);
+        return view.InSyncSet.Select(static master => master.Name);
     }
+
+    // Returns the in-sync masters whose stores have not replied, and a stopped master that has a reservation.
+    private FrozenDictionary<Guid, MissingMaster> FindMissing(MasterView? view, HashSet<Guid> liveStores)
+    {
+        DateTimeOffset now = context.Time.GetUtcNow();
+        if (view is null)
+        {
+            return FrozenDictionary<Guid, MissingMaster>.Empty;
+        }
+
+        var missing = new Dictionary<Guid, MissingMaster>();
+        foreach (MasterId master in view.InSyncSet)
+        {
+            AddIfMissing(master.Name, master.StoreId);
+        }
+
+        if (view.Reservation is { } reservation)
+        {
+            AddIfMissing(reservation.Name, reservation.StoreId);
+        }
+
+        return missing.ToFrozenDictionary();
+
+        void AddIfMissing(string name, Guid storeId)
+        {
+            if (!liveStores.Contains(storeId))
+            {
+                DateTimeOffset since = _missing.GetValueOrDefault(storeId)?.Since ?? now;
+                missing[storeId] = new MissingMaster(name, since, IsInMaintenance(view, storeId));
+            }
+        }
+    }
+
+    // Only an orderly stop leaves a reservation. A master that is cut off or killed counts as failed, even if its
+    // maintenance was announced.
+    private static bool IsInMaintenance(MasterView view, Guid storeId) =>
+        view.Reservation?.StoreId == storeId
+        && Maintenance.All(view.Maintenance).Any(maintenance => maintenance.StoreId == storeId);
 
     private async Task CheckRegistryAsync()
     {
-        // A view that appears during the call may be the first one, which the registry has not lost.
-        // But if the registry awaits a master, it has surely lost a view.
-        long seenBefore = _seenEpoch;
+        long epochBeforeCall = _seenEpoch;
         StorageReport? report = null;
-        await context.CallRegistryAsync(async registry => (report = await registry.CheckStorageAsync()).View);
-        _registry = report switch
+        await context.CallRegistryAsync(async registry =>
+        {
+            report = await registry.CheckStorageAsync();
+            return report.View;
+        });
+        _registryState = report switch
         {
             null => RegistryState.Silent,
             { IsWritable: false } => RegistryState.ReadOnly,
@@ -200,46 +239,57 @@ internal sealed class ClusterObserver(
             if (ClusterIdentity.Differ(context.Store.State.ClusterIdentity, stored.ClusterIdentity))
             {
                 // After a restart the node checks its cluster again before it joins.
-                context.Fail(
-                    new InvalidOperationException(
-                        $"the registry belongs to another cluster than this node's data ({stored})"
-                    )
-                );
+                string message = $"the registry belongs to another cluster than this node's data ({stored})";
+                context.Fail(new InvalidOperationException(message));
                 return;
             }
 
             views.Adopt(stored);
         }
 
-        // Without a reply, the view may still be there.
-        if (report is not null)
+        // Without a reply, the registry may still have the view.
+        if (report is null)
         {
-            (_isViewMissing, _awaited, _older) = (report.View is null, report.Awaited, report.Older);
-            _checkedEpoch = report.Awaited is null ? seenBefore : views.Newest?.Epoch ?? long.MaxValue;
+            return;
+        }
+
+        _isViewMissing = report.View is null;
+        _awaitedMaster = report.Awaited;
+        _olderStore = report.Older;
+        if (report.Awaited is null)
+        {
+            // A view that appeared during the call may be the first one, which the registry has not lost.
+            _checkedEpoch = epochBeforeCall;
+        }
+        else
+        {
+            // A registry that awaits a master has certainly lost a view.
+            _checkedEpoch = views.Newest?.Epoch ?? long.MaxValue;
         }
     }
 
     // Logs each conflict once.
     private void LogConflict(string? conflict)
     {
-        if (conflict is not null && conflict != _conflict)
+        if (conflict is not null && conflict != _loggedConflict)
         {
             context.Log.DifferentClusters(conflict);
         }
 
-        _conflict = conflict;
+        _loggedConflict = conflict;
     }
 
-    // Logs the begin and the end of a full store. Every node follows the state, so a new primary can log the end.
-    private void LogLimit()
+    // Logs the start and the end of a full store. Every node follows the state, so a new primary can log the end.
+    private void LogStoreLimit()
     {
-        // Another problem says nothing about the limits.
-        if (_now.Refusal == _limit || !(_now.IsStoreFull || _now.IsWritable))
+        // If writes are refused for another reason, it is unknown whether the store is full.
+        bool isKnown = _now.IsStoreFull || _now.IsWritable;
+        if (!isKnown || _now.Refusal == _storeLimit)
         {
             return;
         }
 
-        _limit = _now.Refusal;
+        _storeLimit = _now.Refusal;
         if (_primary?.Id != context.Self)
         {
             return;
@@ -257,13 +307,12 @@ internal sealed class ClusterObserver(
         }
     }
 
-    // Logs the begin and the end of an outage.
+    // Logs the start and the end of an outage.
     private void LogOutage()
     {
         int before = _outageRounds;
-        bool isOutage =
-            _now.Refusal == WriteRefusal.MastersMissing
-            || (_now.Refusal == WriteRefusal.PrimarySilent && !_now.IsRegistryReachable);
+        bool cannotReplacePrimary = _now.Refusal == WriteRefusal.PrimarySilent && !_now.IsRegistryReachable;
+        bool isOutage = _now.Refusal == WriteRefusal.MastersMissing || cannotReplacePrimary;
         _outageRounds = isOutage ? Math.Min(before + 1, RoundsBeforeOutage) : 0;
         if (_outageRounds == RoundsBeforeOutage && before < RoundsBeforeOutage && views.Newest is { } view)
         {

@@ -12,23 +12,23 @@ internal sealed class IsolationCheck(NodeContext context)
 {
     private volatile bool _isIsolated;
     private bool _hasReachedOthers; // at some time since its start
-    private bool _isInDoubt; // no other node replied in the last round
+    private bool _mayBeIsolated; // no other node replied in the last round
     private bool _isPinging;
 
-    /// <summary>Whether no other node has replied, in a round and then to pings of all members. Thread-safe.</summary>
+    /// <summary>True if no other node has replied, in a round and then to pings of all members. Thread-safe.</summary>
     public bool IsIsolated => _isIsolated;
 
-    /// <summary>Takes the replies of a round of the observer, which usually pings only the masters.</summary>
+    /// <summary>Evaluates the replies of a round of the observer, which usually pings only the masters.</summary>
     public void OnRound(MasterView? view, IEnumerable<PingReply> replies)
     {
         bool reachesOthers = replies.Any(reply => reply.Id.Name != context.Self.Name);
         _hasReachedOthers |= reachesOthers;
 
         // The first node that starts must become ready. Otherwise a rolling start would never start the second one.
-        _isInDoubt = !reachesOthers && _hasReachedOthers && !ServesAlone(view);
-        if (!_isInDoubt)
+        _mayBeIsolated = !reachesOthers && _hasReachedOthers && !ServesAlone(view);
+        if (!_mayBeIsolated)
         {
-            Set(isIsolated: false);
+            SetIsolated(false);
         }
         else if (!_isPinging)
         {
@@ -36,21 +36,27 @@ internal sealed class IsolationCheck(NodeContext context)
         }
     }
 
-    // The only master in sync serves all requests without other nodes. The only member can elect itself.
-    private bool ServesAlone(MasterView? view) =>
-        view is null
-            ? context.Transport.Members.Count == 1
-            : !view.OtherInSync && view.Primary.StoreId == context.Self.StoreId;
+    private bool ServesAlone(MasterView? view)
+    {
+        if (view is null)
+        {
+            // The only member can elect itself.
+            return context.Transport.Members.Count == 1;
+        }
+
+        // The only master in sync serves all requests without other nodes.
+        return !view.OtherInSync && view.Primary.StoreId == context.Self.StoreId;
+    }
 
     private async Task PingAllAsync()
     {
         _isPinging = true;
         PingReply?[] replies = await context.PingOthersAsync();
         _isPinging = false;
-        Set(_isInDoubt && replies.All(static reply => reply is null));
+        SetIsolated(_mayBeIsolated && replies.All(static reply => reply is null));
     }
 
-    private void Set(bool isIsolated)
+    private void SetIsolated(bool isIsolated)
     {
         if (isIsolated && !_isIsolated)
         {

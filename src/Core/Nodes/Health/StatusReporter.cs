@@ -18,7 +18,7 @@ internal sealed class StatusReporter(
     RoleChanges roles
 )
 {
-    /// <summary>Whether the node has started its loops.</summary>
+    /// <summary>True if the node has started its loops.</summary>
     public bool HasStarted { get; set; }
 
     private string Name => context.Settings.Name;
@@ -29,72 +29,45 @@ internal sealed class StatusReporter(
         string[] members = [.. context.Transport.Members];
         PingReply?[] pings = await Task.WhenAll(members.Select(PingAsync));
         MasterView? newest = roleManager.Views.Newest;
-
-        // A node that does not know the newest view yet will soon take the role that this view gives it.
-        NodeRole RoleOf(PingReply ping) =>
-            newest is not null && ping.HighestEpoch < newest.Epoch ? newest.RoleOf(ping.Id) : ping.Role;
-        NodeStatus[] nodes =
-        [
-            .. members.Zip(pings, (name, ping) =>
-                ping is null
-                    ? new NodeStatus(name, newest?.RoleOf(name) ?? NodeRole.Copies, false, 0, default, default, 0)
-                    : new NodeStatus(
-                        name,
-                        RoleOf(ping),
-                        true,
-                        ping.Keys,
-                        ping.Applied,
-                        ping.Last,
-                        ping.HighestEpoch,
-                        ping.Url,
-                        ping.Version,
-                        ping.RequiresToken
-                    )
-            ),
-        ];
+        NodeStatus[] nodes = [.. members.Zip(pings, (name, ping) => ToStatus(name, ping, newest))];
         PingReply[] replies = [.. pings.OfType<PingReply>()];
         MastersStatus? masters = observer.Update(replies);
-        VoterStatus[] voters = VoterReport
-            .Merge([.. replies.Select(static reply => reply.Voters).OfType<VoterReport>()])
-            .Voters;
+        VoterReport[] voterReports = [.. replies.Select(static reply => reply.Voters).OfType<VoterReport>()];
+        VoterStatus[] voters = VoterReport.Merge(voterReports).Voters;
         DownNode[] down = [.. context.Settings.Down().ExceptBy(members, static node => node.Name)];
 
-        // The status names these elsewhere.
-        string[] missing = [.. masters?.Missing.Select(static master => master.Name) ?? []];
-        string[] absent =
-        [
-            .. missing,
-            .. down.Select(static node => node.Name),
-            .. members.Except(replies.Select(static reply => reply.Id.Name)),
-        ];
+        // The status lists missing masters, down nodes and unreachable nodes. So they need no second warning.
+        IEnumerable<MissingMaster> missingMasters = masters?.Missing ?? [];
+        string[] missing = [.. missingMasters.Select(static master => master.Name)];
+        IEnumerable<string> unreachable = members.Except(replies.Select(static reply => reply.Id.Name));
+        string[] alreadyListed = [.. missing, .. down.Select(static node => node.Name), .. unreachable];
+        IEnumerable<DownNode> otherDown = down.ExceptBy(missing, static node => node.Name);
+        IEnumerable<VoterStatus> silentVoters = voters.Where(voter =>
+            !voter.Answers && !alreadyListed.Contains(voter.Name)
+        );
         string[] warnings =
         [
             .. NodeComparison.WarningsOf(replies),
-            .. down.ExceptBy(missing, static node => node.Name)
-                .Select(node =>
-                    $"{node.Name}: this node is down since {node.Since.UtcDateTime:s}Z; start it, or "
-                    + (
-                        voters.Any(voter => voter.Name == node.Name)
-                            ? "replace it as a voter"
-                            : $"run 'diststore forget {node.Name}'"
-                    )
-                ),
-            .. voters
-                .Where(voter => !voter.Answers && !absent.Contains(voter.Name))
-                .Select(static voter => $"{voter}: this voter does not answer"),
+            .. otherDown.Select(node => DownWarning(node, voters)),
+            .. silentVoters.Select(static voter => $"{voter}: this voter does not answer"),
         ];
         return new ClusterStatus(masters, nodes, Name, observer.Now, warnings, voters, down);
     }
 
     /// <summary>Pings a node, but calls this one directly. Otherwise a busy process would seem unreachable.</summary>
-    public async Task<PingReply?> PingAsync(string member) =>
-        member == Name
-            ? await HandlePingAsync(write: false)
-            : await context.CallAsync(
-                member,
-                static peer => peer.PingAsync(write: false),
-                context.Settings.ReplyTimeout
-            );
+    public async Task<PingReply?> PingAsync(string member)
+    {
+        if (member == Name)
+        {
+            return await HandlePingAsync(write: false);
+        }
+
+        return await context.CallAsync(
+            member,
+            static peer => peer.PingAsync(write: false),
+            context.Settings.ReplyTimeout
+        );
+    }
 
     /// <summary>Answers a ping. With <paramref name="write"/>, writes to the store first.</summary>
     public async Task<PingReply> HandlePingAsync(bool write)
@@ -106,41 +79,18 @@ internal sealed class StatusReporter(
         }
 
         StoreState state = store.State;
-        IReadOnlyList<QuarantinedStore> kept = context.Quarantine.All;
-        string[] warnings =
-        [
-            .. context.Settings.Warnings(),
-            .. kept.Select(static store => store.Warning),
-            .. roleManager.Scrubber.Warnings,
-        ];
-        if (!context.Settings.IsEligible && roleManager.Role != NodeRole.Copies)
-        {
-            warnings =
-            [
-                .. warnings,
-                $"this node is a master despite Masters:Eligible=false, because it had the newest data; "
-                    + $"run 'diststore step-down {Name}' until it has no role",
-            ];
-        }
-
-        if (context.Relay is { } relay)
-        {
-            warnings =
-            [
-                .. warnings,
-                $"this node does not reach the primary {relay.Primary}, "
-                    + $"and calls it through {relay.Name}; check the network",
-            ];
-        }
-
+        IReadOnlyList<QuarantinedStore> quarantined = context.Quarantine.All;
+        List<string> warnings = CollectWarnings(quarantined);
+        long replicatedKeys = ReportsStoredKeys() ? state.Entries : copies.Count;
+        VoterReport voters = context.Settings.Voters();
         return new PingReply(
             context.Self,
             state.View,
             state.HighestEpoch,
             state.Last,
             state.Applied,
-            (ReportsStoredKeys() ? state.Entries : copies.Count) + state.LocalEntries,
-            state.Applied.Sequence > 0,
+            Keys: replicatedKeys + state.LocalEntries,
+            HasReplicatedData: state.Applied.Sequence > 0,
             state.Candidate,
             roleManager.Role,
             roles.IsStopping,
@@ -154,10 +104,10 @@ internal sealed class StatusReporter(
             roles.HasSteppedDown,
             IsStarting: !HasStarted,
             ClusterIdentity: state.ClusterIdentity,
-            Warnings: warnings.Length > 0 ? warnings : null,
+            Warnings: warnings.Count > 0 ? [.. warnings] : null,
             RequiresToken: context.Settings.RequiresToken,
-            Voters: context.Settings.Voters() is { Voters.Length: > 0 } voters ? voters : null,
-            Kept: kept.Count > 0 ? [.. kept] : null,
+            Voters: voters is { Voters.Length: > 0 } ? voters : null,
+            Kept: quarantined.Count > 0 ? [.. quarantined] : null,
             Committed: FindCommitted(state),
             VerifiedThrough: roleManager.Scrubber.VerifiedThrough,
             IsEligible: context.Settings.IsEligible,
@@ -168,22 +118,100 @@ internal sealed class StatusReporter(
         );
     }
 
-    // The masters have applied what this node has applied, and all changes that its copies include.
+    private static NodeStatus ToStatus(string name, PingReply? ping, MasterView? newest)
+    {
+        if (ping is null)
+        {
+            NodeRole expectedRole = newest?.RoleOf(name) ?? NodeRole.Copies;
+            return new NodeStatus(
+                name,
+                expectedRole,
+                Reachable: false,
+                Keys: 0,
+                Applied: default,
+                Last: default,
+                Epoch: 0
+            );
+        }
+
+        // A node that does not know the newest view yet will soon take the role that this view gives it.
+        NodeRole role = ping.Role;
+        if (newest is not null && ping.HighestEpoch < newest.Epoch)
+        {
+            role = newest.RoleOf(ping.Id);
+        }
+
+        return new NodeStatus(
+            name,
+            role,
+            Reachable: true,
+            ping.Keys,
+            ping.Applied,
+            ping.Last,
+            ping.HighestEpoch,
+            ping.Url,
+            ping.Version,
+            ping.RequiresToken
+        );
+    }
+
+    private static string DownWarning(DownNode node, VoterStatus[] voters)
+    {
+        bool isVoter = voters.Any(voter => voter.Name == node.Name);
+        string advice = isVoter ? "replace it as a voter" : $"run 'diststore forget {node.Name}'";
+        return $"{node.Name}: this node is down since {node.Since.UtcDateTime:s}Z; start it, or {advice}";
+    }
+
+    private List<string> CollectWarnings(IReadOnlyList<QuarantinedStore> quarantined)
+    {
+        List<string> warnings =
+        [
+            .. context.Settings.Warnings(),
+            .. quarantined.Select(static store => store.Warning),
+            .. roleManager.Scrubber.Warnings,
+        ];
+        if (!context.Settings.IsEligible && roleManager.Role != NodeRole.Copies)
+        {
+            warnings.Add(
+                "this node is a master despite Masters:Eligible=false, because it had the newest data; "
+                    + $"run 'diststore step-down {Name}' until it has no role"
+            );
+        }
+
+        if (context.Relay is { } relay)
+        {
+            warnings.Add(
+                $"this node does not reach the primary {relay.Primary}, "
+                    + $"and calls it through {relay.Name}; check the network"
+            );
+        }
+
+        return warnings;
+    }
+
+    // Returns the latest position that this node knows to be committed: the one that its store has applied, or the one
+    // through which its copies are complete.
     private LogPosition FindCommitted(StoreState state)
     {
         Guid? history = state.View?.History;
         LogPosition applied = state.History == history ? state.Applied : LogPosition.Zero;
-        return
-            copies.CurrentState is { CompleteThrough: { } through } known
-            && known.History == history
-            && through > applied
-            ? through
-            : applied;
+        LocalCache.CopyState copyState = copies.CurrentState;
+        if (copyState.History == history && copyState.CompleteThrough is { } through && through > applied)
+        {
+            return through;
+        }
+
+        return applied;
     }
 
-    // When an operator may have to force an election, the counts of former masters show which one to choose.
-    private bool ReportsStoredKeys() =>
-        roleManager.ReadSource.IsFromStore
-        || roleManager.Role == NodeRole.Learner
-        || (observer.Now.MayNeedForce && context.Store.State.Entries > 0);
+    private bool ReportsStoredKeys()
+    {
+        if (roleManager.ReadSource.IsFromStore || roleManager.Role == NodeRole.Learner)
+        {
+            return true;
+        }
+
+        // If an operator may have to force an election, the key counts of former masters show which one to choose.
+        return observer.Now.MayNeedForce && context.Store.State.Entries > 0;
+    }
 }

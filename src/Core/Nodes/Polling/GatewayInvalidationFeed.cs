@@ -23,14 +23,27 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     private long _lastNumber; // of the newest invalidation
     private int _waiting;
 
-    // How old the data is that this node serves; null if it serves none. A master's recent changes include every write
-    // that was acknowledged before the moment from which its age counts.
-    private TimeSpan? Age =>
-        roleManager.ReadSource is { IsFromStore: true } master ? master.Age(context.Time)
-        : roleManager
-            is { ReadSource.Kind: ReadSourceKind.Copies, Copies.CurrentState: { CompleteThrough: not null } copies }
-            ? copies.CurrentAsOf.Age(context.Time)
-        : null;
+    // The age of the data that this node serves; null if it serves none. On a master, the list of recent changes has
+    // every write that was acknowledged longer ago than this age.
+    private TimeSpan? Age
+    {
+        get
+        {
+            ReadSource source = roleManager.ReadSource;
+            if (source.IsFromStore)
+            {
+                return source.Age(context.Time);
+            }
+
+            LocalCache.CopyState copies = roleManager.Copies.CurrentState;
+            if (source.Kind == ReadSourceKind.Copies && copies.CompleteThrough is not null)
+            {
+                return copies.CurrentAsOf.Age(context.Time);
+            }
+
+            return null;
+        }
+    }
 
     /// <summary>Wakes all waiting polls. The node's data may have changed.</summary>
     public void OnChanged() => _changed.NotifyAll();
@@ -58,10 +71,8 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     /// </summary>
     public async Task<GatewayInvalidationReply?> HandleAsync(GatewayInvalidationRequest request)
     {
-        TimeSpan wait =
-            request.Wait < GatewayInvalidationRequest.MaxWait ? request.Wait : GatewayInvalidationRequest.MaxWait;
-        bool isUpToDate =
-            Age is not null && SinceOf(request)?.Sequence >= roleManager.Changes.End.Sequence && MissedBy(request) == 0;
+        TimeSpan wait = LimitToMaxWait(request.Wait);
+        bool isUpToDate = Age is not null && HasAllChanges(request);
         bool mayWait = wait > TimeSpan.Zero && isUpToDate;
         bool isBusy = mayWait && _waiting >= MaxWaiting;
         if (mayWait && !isBusy)
@@ -81,11 +92,8 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
         {
             // The gateway allows about MaxAge for the response. A stale response is better than a timeout, after which
             // the gateway would poll another node.
-            TimeSpan patience =
-                request.MaxAge < GatewayInvalidationRequest.MaxWait
-                    ? request.MaxAge / 2
-                    : GatewayInvalidationRequest.MaxWait / 2;
-            await Task.WhenAny(poller.RefreshAsync(), Task.Delay(patience, context.Time));
+            TimeSpan refreshTimeout = LimitToMaxWait(request.MaxAge) / 2;
+            await Task.WhenAny(poller.RefreshAsync(), Task.Delay(refreshTimeout, context.Time));
         }
 
         if (Age is not { } age)
@@ -93,26 +101,25 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
             return null;
         }
 
-        InvalidationPage page = roleManager.Changes.PageAfter(SinceOf(request), age);
-        return new GatewayInvalidationReply(
-            page with
-            {
-                Changes =
-                [
-                    .. page.Changes,
-                    .. _invalidations.TakeLast((int)Math.Min(MissedBy(request), MaxInvalidations)),
-                ],
-            },
-            new InvalidationNumber(context.Self.IncarnationId, _lastNumber),
-            isBusy
-        );
+        InvalidationPage page = roleManager.Changes.PageAfter(PositionOf(request), age);
+        int missed = (int)Math.Min(CountMissedInvalidations(request), MaxInvalidations);
+        page = page with { Changes = [.. page.Changes, .. _invalidations.TakeLast(missed)] };
+        var lastInvalidation = new InvalidationNumber(context.Self.IncarnationId, _lastNumber);
+        return new GatewayInvalidationReply(page, lastInvalidation, isBusy);
     }
 
-    private LogPosition? SinceOf(GatewayInvalidationRequest request) =>
+    private static TimeSpan LimitToMaxWait(TimeSpan time) =>
+        time < GatewayInvalidationRequest.MaxWait ? time : GatewayInvalidationRequest.MaxWait;
+
+    private bool HasAllChanges(GatewayInvalidationRequest request) =>
+        PositionOf(request)?.Sequence >= roleManager.Changes.End.Sequence && CountMissedInvalidations(request) == 0;
+
+    // Returns the position through which the gateway has all changes; null if it follows another history.
+    private LogPosition? PositionOf(GatewayInvalidationRequest request) =>
         request.History == roleManager.Changes.History ? request.Since : null;
 
-    // The number of relayed invalidations since the gateway's last poll here.
-    private long MissedBy(GatewayInvalidationRequest request) =>
+    // The number of invalidations that have arrived by datagram since the gateway last polled this node.
+    private long CountMissedInvalidations(GatewayInvalidationRequest request) =>
         request.LastInvalidation.IncarnationId == context.Self.IncarnationId
             ? _lastNumber - request.LastInvalidation.Number
             : 0;

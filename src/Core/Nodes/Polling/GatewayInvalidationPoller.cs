@@ -36,7 +36,7 @@ internal sealed class GatewayInvalidationPoller(
 
     private InvalidationNumber _lastInvalidation;
 
-    private TimeSpan Wait =>
+    private TimeSpan PollWait =>
         bound / WaitDivisor < GatewayInvalidationRequest.MaxWait
             ? bound / WaitDivisor
             : GatewayInvalidationRequest.MaxWait;
@@ -46,9 +46,12 @@ internal sealed class GatewayInvalidationPoller(
         get
         {
             TimeSpan third = bound / AgeDivisor;
-            return third < MinReplyTimeout ? MinReplyTimeout
-                : third > MaxReplyTimeout ? MaxReplyTimeout
-                : third;
+            if (third < MinReplyTimeout)
+            {
+                return MinReplyTimeout;
+            }
+
+            return third > MaxReplyTimeout ? MaxReplyTimeout : third;
         }
     }
 
@@ -64,7 +67,7 @@ internal sealed class GatewayInvalidationPoller(
             isComplete = reply is { Page.IsComplete: true };
             TimeSpan pause = reply switch
             {
-                { IsBusy: true } => Wait,
+                { IsBusy: true } => PollWait,
                 { Page.Changes.IsEmpty: false } => PauseAfterChanges,
                 _ => PauseWithoutChanges,
             };
@@ -81,7 +84,7 @@ internal sealed class GatewayInvalidationPoller(
     private async Task<GatewayInvalidationReply?> PollAsync(bool mayWait)
     {
         LocalCache.CopyState state = copies.CurrentState;
-        TimeSpan wait = mayWait ? Wait : TimeSpan.Zero;
+        TimeSpan wait = mayWait ? PollWait : TimeSpan.Zero;
         var request = new GatewayInvalidationRequest(
             state.History,
             state.CompleteThrough,

@@ -2,6 +2,7 @@ using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
 using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes.Polling;
@@ -13,7 +14,7 @@ namespace Diststore.Core.Nodes.Polling;
 /// </summary>
 internal sealed class InvalidationPoller
 {
-    // At least three polls fit into the bound. The fourth part is for the response.
+    // The period is a quarter of the bound. So three polls fit into the bound, and a quarter remains for the response.
     private const int PollsWithinBound = 4;
 
     // Pages per poll, so that a node that has fallen behind does not read pages forever.
@@ -26,7 +27,7 @@ internal sealed class InvalidationPoller
     private readonly PrimaryLocator _locator;
     private readonly SingleFlight<bool> _poll;
 
-    private PrimaryTimestamp _timestamp; // from the last response; another primary ignores it
+    private PrimaryTimestamp _primaryTimestamp; // from the last response; another primary ignores it
 
     public InvalidationPoller(NodeContext context, RoleManager roleManager, PrimaryLocator locator)
     {
@@ -36,7 +37,7 @@ internal sealed class InvalidationPoller
         _poll = new SingleFlight<bool>(PollAsync);
     }
 
-    // The requests also report whether this node has local-only entries.
+    // Depends on LocalOnlyBound, because each poll also renews the report about this node's local-only entries.
     private TimeSpan Period => _context.Settings.LocalOnlyBound / PollsWithinBound;
 
     // A later response would not keep the node current.
@@ -45,9 +46,12 @@ internal sealed class InvalidationPoller
         get
         {
             TimeSpan third = _context.Settings.MaxStaleness / 3;
-            return third < MinReplyTimeout ? MinReplyTimeout
-                : third < _context.Settings.ReplyTimeout ? third
-                : _context.Settings.ReplyTimeout;
+            if (third < MinReplyTimeout)
+            {
+                return MinReplyTimeout;
+            }
+
+            return third < _context.Settings.ReplyTimeout ? third : _context.Settings.ReplyTimeout;
         }
     }
 
@@ -69,23 +73,29 @@ internal sealed class InvalidationPoller
     {
         if (_roleManager.Primary is { } primary)
         {
-            // From now on this primary names its own node to others, if the node has local-only entries.
-            LocalEntriesReport own = _roleManager.LocalEntries.CreateReport(default);
+            // The primary confirms its own report, because it adds itself to its list of nodes with local-only entries.
+            LocalEntriesReport ownReport = _roleManager.LocalEntries.CreateReport(default);
             bool isCurrent = primary.IsReady && await primary.Verifier.VerifyAsync();
             if (isCurrent)
             {
-                _roleManager.LocalEntries.OnAcknowledged(own);
+                _roleManager.LocalEntries.OnAcknowledged(ownReport);
             }
 
             return isCurrent;
         }
 
-        for (int i = 0; i < MaxPages && _roleManager.Views.Active is { } view; i++)
+        for (int pages = 0; pages < MaxPages; pages++)
         {
+            MasterView? view = _roleManager.Views.Active;
+            if (view is null)
+            {
+                return false;
+            }
+
             bool isMaster = _roleManager.Role == NodeRole.Secondary;
-            LocalEntriesReport local = _roleManager.LocalEntries.CreateReport(_timestamp);
+            LocalEntriesReport report = _roleManager.LocalEntries.CreateReport(_primaryTimestamp);
             LocalCache.CopyState copies = _roleManager.Copies.CurrentState;
-            var request = new InvalidationRequest(view.Epoch, isMaster, copies.History, copies.CompleteThrough, local);
+            var request = new InvalidationRequest(view.Epoch, isMaster, copies.History, copies.CompleteThrough, report);
             FreshnessTimestamp sent = FreshnessTimestamp.Now(_context.Time);
             InvalidationReply? reply = await _context.CallAsync(
                 view.Primary.Name,
@@ -98,14 +108,14 @@ internal sealed class InvalidationPoller
                 return false;
             }
 
-            _roleManager.LocalEntries.OnAcknowledged(local);
-            _timestamp = reply.Timestamp;
-            if (reply.View is { } theirs)
+            _roleManager.LocalEntries.OnAcknowledged(report);
+            _primaryTimestamp = reply.Timestamp;
+            if (reply.View is { } repliedView)
             {
-                _roleManager.Views.Adopt(theirs);
+                _roleManager.Views.Adopt(repliedView);
             }
 
-            // The response is void if this node's role or view has changed since the request.
+            // The response does not count if this node's role or view has changed since the request.
             if (!_roleManager.Views.IsActiveIn(view) || _roleManager.Primary is not null)
             {
                 return false;

@@ -29,12 +29,14 @@ internal sealed class BackupSessions(NodeContext context)
     {
         if (_open.Count >= MaxOpen)
         {
-            return new BackupStart(BackupOutcome.Busy, context.Settings.Name, default);
+            return new BackupStart(BackupOutcome.Busy, context.Settings.Name, Guid.Empty);
         }
 
         var session = new Session(RandomIds.Create(context.Random), context.Time.GetTimestamp());
         _open[session.Id] = session;
-        session.OnStop = context.Stopping.UnsafeRegister(_ => End(session), null); // a backup would keep the store open
+
+        // End the backup when the node stops. Otherwise it would keep the store open.
+        session.StopRegistration = context.Stopping.UnsafeRegister(_ => End(session), state: null);
         context.RunInBackground(WriteAsync(session));
         context.RunInBackground(EndWhenIdleAsync(session));
         return new BackupStart(BackupOutcome.Started, context.Settings.Name, session.Id);
@@ -45,7 +47,7 @@ internal sealed class BackupSessions(NodeContext context)
     {
         if (!_open.TryGetValue(id, out Session? session))
         {
-            return new BackupPart(null);
+            return new BackupPart(Bytes: null);
         }
 
         session.LastReadAt = context.Time.GetTimestamp();
@@ -62,7 +64,7 @@ internal sealed class BackupSessions(NodeContext context)
         catch (Exception e) when (e is not OperationCanceledException)
         {
             End(session);
-            return new BackupPart(null);
+            return new BackupPart(Bytes: null);
         }
     }
 
@@ -71,7 +73,7 @@ internal sealed class BackupSessions(NodeContext context)
 
     private static async Task<byte[]> ReadPartAsync(PipeReader reader)
     {
-        // Only the awaiter of a task returns to the node scheduler.
+        // Without AsTask, the pipe would not continue this method on the node's scheduler.
         System.IO.Pipelines.ReadResult read = await reader.ReadAtLeastAsync(PartBytes).AsTask();
         byte[] bytes = read.Buffer.Slice(0, Math.Min(PartBytes, read.Buffer.Length)).ToArray();
         reader.AdvanceTo(read.Buffer.GetPosition(bytes.Length));
@@ -117,7 +119,7 @@ internal sealed class BackupSessions(NodeContext context)
             return false;
         }
 
-        session.OnStop.Dispose();
+        session.StopRegistration.Dispose();
         session.Ended.Cancel();
         session.Pipe.Reader.Complete();
         return true;
@@ -129,7 +131,7 @@ internal sealed class BackupSessions(NodeContext context)
 
         public long LastReadAt { get; set; } = lastReadAt;
 
-        public CancellationTokenRegistration OnStop { get; set; }
+        public CancellationTokenRegistration StopRegistration { get; set; }
 
         public CancellationTokenSource Ended { get; } = new();
 

@@ -14,7 +14,9 @@ namespace Diststore.Core.Nodes.Reads;
 /// <param name="bound">The maximum age of a copy, unless the read sets another one.</param>
 /// <param name="time">The clock.</param>
 /// <param name="fetch">Reads a key from the cluster.</param>
-/// <param name="fetchMany">Reads the first of at most <see cref="BatchLimits.MaxRequests"/> keys, at least one.</param>
+/// <param name="fetchMany">
+/// Reads up to <see cref="BatchLimits.MaxRequests"/> keys. Returns the first results, at least one.
+/// </param>
 internal sealed class CachedReads(
     LocalCache? copies,
     string name,
@@ -24,12 +26,12 @@ internal sealed class CachedReads(
     Func<MultiGetRequest, Task<ReadResult[]>> fetchMany
 )
 {
-    /// <summary>Concurrent reads of many keys that call a node. Each holds the values of one response.</summary>
+    /// <summary>Limits concurrent multi-gets that call a node. Each holds the values of one response.</summary>
     public const int MaxMultiGets = 64;
 
     private static readonly TimeSpan MaxMultiGetWait = TimeSpan.FromSeconds(1);
 
-    private readonly SingleFlight<(string Key, ReadScope Scope, bool NoStore), ReadResult> _misses = new();
+    private readonly SingleFlight<SharedReadKey, ReadResult> _misses = new();
     private readonly MultiGet _multiGet = new(
         name,
         new ConcurrencyLimiter(
@@ -49,74 +51,92 @@ internal sealed class CachedReads(
             return fetch(key, options);
         }
 
-        // The default, so that the read can share a call.
-        options = options.MaxAge >= bound ? options with { MaxAge = null } : options;
+        // A MaxAge at or above the bound is the same as none. Only reads without one can share a call.
+        if (options.MaxAge >= bound)
+        {
+            options = options with { MaxAge = null };
+        }
+
         LookupResult found = options.IsStrong ? default : copies.Find(key);
-        return found.ToResult(options, bound, name) is { } hit ? new ValueTask<ReadResult>(hit)
-            : options.OnlyIfCached ? new ValueTask<ReadResult>(NotCached(found))
-            : new ValueTask<ReadResult>(MissAsync(key, options));
+        if (found.ToResult(options, bound, name) is { } hit)
+        {
+            return new ValueTask<ReadResult>(hit);
+        }
+
+        if (options.OnlyIfCached)
+        {
+            return new ValueTask<ReadResult>(NotCached(found));
+        }
+
+        return new ValueTask<ReadResult>(HandleMissAsync(key, options));
     }
 
     /// <summary>Reads many keys. Strong reads are not supported.</summary>
     public async ValueTask<MultiGetResult> GetManyAsync(MultiGetRequest query)
     {
         ReadResult[] results = FindMany(query);
-        if (
-            !results.All(static result => MultiGetResult.IsKnown(result))
-            && (copies is null || !query.Options.OnlyIfCached)
-        )
+        bool hasAll = results.All(static result => MultiGetResult.IsKnown(result));
+
+        // A gateway without copies leaves OnlyIfCached to the node.
+        bool mayFetch = copies is null || !query.Options.OnlyIfCached;
+        if (!hasAll && mayFetch)
         {
             // Looks again after the wait, because another read may have fetched the same keys.
             results = await _multiGet.FillAsync(
                 query,
                 MultiGetRequest.MaxValueBytes,
                 () => FindMany(query),
-                keys => FetchAsync(query.Options, options => fetchMany(new MultiGetRequest(keys, options)))
+                keys => FetchAndKeepAsync(query.Options, options => fetchMany(new MultiGetRequest(keys, options)))
             );
         }
 
         return MultiGetResult.Of(results, name, query.Keys.Length);
     }
 
-    private ReadResult[] FindMany(MultiGetRequest query) =>
-        [
-            .. query.Keys.Select(key =>
-            {
-                LookupResult found = copies?.Find(key) ?? default;
-                return found.ToResult(query.Options, bound, name) is { } hit && !MultiGet.LacksExpiry(hit)
-                    ? hit
-                    : NotCached(found);
-            }),
-        ];
+    private ReadResult[] FindMany(MultiGetRequest query) => [.. query.Keys.Select(key => Find(key, query.Options))];
 
-    private ReadResult NotCached(in LookupResult found) =>
-        new(
-            ReadOutcome.NotCached,
-            null,
-            name,
-            found.Entry is null ? "this gateway does not have this key" : "this gateway's copy is too old"
-        );
+    private ReadResult Find(string key, ReadOptions options)
+    {
+        LookupResult found = copies?.Find(key) ?? default;
+        if (found.ToResult(options, bound, name) is { } hit && !MultiGet.LacksExpiry(hit))
+        {
+            return hit;
+        }
 
-    private async Task<ReadResult> MissAsync(string key, ReadOptions options)
+        return NotCached(found);
+    }
+
+    private ReadResult NotCached(in LookupResult found)
+    {
+        string detail = found.Entry is null ? "this gateway does not have this key" : "this gateway's copy is too old";
+        return new ReadResult(ReadOutcome.NotCached, Entry: null, name, detail);
+    }
+
+    private async Task<ReadResult> HandleMissAsync(string key, ReadOptions options)
     {
         if (!options.AcceptsAnyCopy || options.MaxStale > TimeSpan.Zero)
         {
             return await FetchAsync(key, options);
         }
 
-        ReadResult result = await ShareAsync(key, options, out bool isJoined);
+        ReadResult result = await JoinFetchAsync(key, options, out bool isJoined);
         if (isJoined && !IsReplicated(result))
         {
             // The shared call began before this read, so its "not found" or local-only entry may be outdated.
-            return await ShareAsync(key, options, out _);
+            return await JoinFetchAsync(key, options, out _);
         }
 
-        return isJoined && result.Age > bound ? await FetchAsync(key, options) : result;
+        if (isJoined && result.Age > bound)
+        {
+            return await FetchAsync(key, options);
+        }
+
+        return result;
     }
 
-    private Task<ReadResult> ShareAsync(string key, ReadOptions options, out bool isJoined) =>
+    private Task<ReadResult> JoinFetchAsync(string key, ReadOptions options, out bool isJoined) =>
         _misses.JoinAsync(
-            (key, options.Scope, options.NoStore),
+            new SharedReadKey(key, options.Scope, options.NoStore),
             () => FetchAsync(key, new ReadOptions(options.Scope, NoStore: options.NoStore, IncludesOrigin: true)),
             out isJoined
         );
@@ -124,32 +144,36 @@ internal sealed class CachedReads(
     private static bool IsReplicated(in ReadResult result) =>
         result.Outcome == ReadOutcome.Found && result.Entry!.Version != LogPosition.Zero;
 
-    private async Task<ReadResult> FetchAsync(string key, ReadOptions options) =>
-        (await FetchAsync(options, async fresher => [await fetch(key, fresher)]))[0];
+    private async Task<ReadResult> FetchAsync(string key, ReadOptions options)
+    {
+        ReadResult[] results = await FetchAndKeepAsync(options, async readOptions => [await fetch(key, readOptions)]);
+        return results[0];
+    }
 
     // Fetches again if a node returned data that this gateway cannot serve. Keeps the entries if possible.
-    private async Task<ReadResult[]> FetchAsync(ReadOptions options, Func<ReadOptions, Task<ReadResult[]>> read)
+    private async Task<ReadResult[]> FetchAndKeepAsync(ReadOptions options, Func<ReadOptions, Task<ReadResult[]>> read)
     {
         long sent = time.GetTimestamp();
         ReadResult[] results = await read(options);
-        if (
-            options.AcceptsAnyCopy
-            && results.Min(result =>
-                IsReplicated(result) ? copies?.NeedsFresher(result, options.EffectiveBound(bound)) : null
-            )
-                is { } fresher
-        )
+        if (options.AcceptsAnyCopy && FindRequiredMaxAge(results, options) is { } maxAge)
         {
             sent = time.GetTimestamp();
-            results = await read(options with { MaxAge = fresher < bound ? fresher : bound });
+            results = await read(options with { MaxAge = maxAge < bound ? maxAge : bound });
         }
 
         // The age counts from the time at which the request was sent.
         TimeSpan elapsed = time.GetElapsedTime(sent);
-        return [.. results.Select(result => Keep(result, options, elapsed))];
+        return [.. results.Select(result => KeepCopy(result, options, elapsed))];
     }
 
-    private ReadResult Keep(ReadResult result, ReadOptions options, TimeSpan elapsed)
+    // Returns the MaxAge for a second fetch; null if this gateway can serve all results.
+    private TimeSpan? FindRequiredMaxAge(ReadResult[] results, ReadOptions options)
+    {
+        TimeSpan readBound = options.EffectiveBound(bound);
+        return results.Min(result => IsReplicated(result) ? copies?.NeedsFresher(result, readBound) : null);
+    }
+
+    private ReadResult KeepCopy(ReadResult result, ReadOptions options, TimeSpan elapsed)
     {
         TimeSpan? timeToLive = result.RemainingTimeToLive - elapsed;
         if (result is { Origin: { } origin, Entry: { } entry } && !options.NoStore)

@@ -22,9 +22,12 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
             default:
                 LogPosition applied = context.Store.State.Applied;
                 ValueTask<Entry?> read = context.Store.ReadAsync(key);
-                return read.IsCompletedSuccessfully
-                    ? new ValueTask<LookupResult>(ToResult(read.Result, source, applied))
-                    : FindAsync(read, source, applied);
+                if (read.IsCompletedSuccessfully)
+                {
+                    return new ValueTask<LookupResult>(ToResult(read.Result, source, applied));
+                }
+
+                return AwaitReadAsync(read, source, applied);
         }
     }
 
@@ -49,8 +52,8 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
         ReadSource source = roleManager.ReadSource;
         if (source.IsFromStore)
         {
-            EntryHead? head = (await context.Store.ReadHeadsAsync([key]))[0];
-            return IsLive(head, source) ? source.Age(context.Time) : null;
+            IReadOnlyList<EntryHead?> heads = await context.Store.ReadHeadsAsync([key]);
+            return IsLive(heads[0], source) ? source.Age(context.Time) : null;
         }
 
         LookupResult found = await FindAsync(key);
@@ -90,17 +93,35 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
     public async ValueTask<bool[]> HoldsAsync(IReadOnlyList<string> keys)
     {
         ReadSource source = roleManager.ReadSource;
-        return source.IsFromStore
-            ? [.. (await context.Store.ReadHeadsAsync(keys)).Select(head => IsLive(head, source))]
-            : [.. keys.Select(copies.Contains)];
+        if (!source.IsFromStore)
+        {
+            return [.. keys.Select(copies.Contains)];
+        }
+
+        IReadOnlyList<EntryHead?> heads = await context.Store.ReadHeadsAsync(keys);
+        return [.. heads.Select(head => IsLive(head, source))];
     }
 
-    private bool IsLive(EntryHead? head, ReadSource source) =>
-        head is { IsTombstone: false }
-        && (head.ExpiresAt is not { } at || RemainingTimeToLiveOf(at, source) > TimeSpan.Zero);
+    private bool IsLive(EntryHead? head, ReadSource source)
+    {
+        if (head is null || head.IsTombstone)
+        {
+            return false;
+        }
 
-    private async ValueTask<LookupResult> FindAsync(ValueTask<Entry?> read, ReadSource source, LogPosition applied) =>
-        ToResult(await read, source, applied);
+        if (head.ExpiresAt is { } expiresAt)
+        {
+            return RemainingTimeToLiveOf(expiresAt, source) > TimeSpan.Zero;
+        }
+
+        return true;
+    }
+
+    private async ValueTask<LookupResult> AwaitReadAsync(
+        ValueTask<Entry?> read,
+        ReadSource source,
+        LogPosition applied
+    ) => ToResult(await read, source, applied);
 
     // Returns null if this node has no estimate of the primary's clock, which decides about expiry.
     private TimeSpan? RemainingTimeToLiveOf(DateTimeOffset expiresAt, ReadSource source) =>
@@ -109,14 +130,22 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
     private LookupResult ToResult(Entry? entry, ReadSource source, LogPosition applied)
     {
         TimeSpan age = source.Age(context.Time);
-        if (entry is not { IsTombstone: false, ExpiresAt: { } at })
+        if (entry is null || entry.IsTombstone)
         {
-            return new LookupResult(entry is { IsTombstone: false } ? entry : null, age, applied, source.History);
+            return new LookupResult(Entry: null, age, applied, source.History);
         }
 
-        TimeSpan? timeToLive = RemainingTimeToLiveOf(at, source);
-        return timeToLive > TimeSpan.Zero
-            ? new LookupResult(entry, age, applied, source.History, timeToLive)
-            : new LookupResult(null, age, applied, source.History, IsExpiryUnknown: timeToLive is null);
+        if (entry.ExpiresAt is not { } expiresAt)
+        {
+            return new LookupResult(entry, age, applied, source.History);
+        }
+
+        TimeSpan? timeToLive = RemainingTimeToLiveOf(expiresAt, source);
+        if (timeToLive > TimeSpan.Zero)
+        {
+            return new LookupResult(entry, age, applied, source.History, timeToLive);
+        }
+
+        return new LookupResult(Entry: null, age, applied, source.History, IsExpiryUnknown: timeToLive is null);
     }
 }

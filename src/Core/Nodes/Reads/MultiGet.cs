@@ -12,14 +12,14 @@ namespace Diststore.Core.Nodes.Reads;
 /// <param name="limiter">Limits the reads in progress.</param>
 internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
 {
-    /// <summary>Reads that wait for a slot, each for a limited time.</summary>
+    /// <summary>Limits the reads that wait for a slot, each for a limited time.</summary>
     public const int MaxWaiting = 1024;
 
     /// <summary>The result of a read that the limiter rejected.</summary>
     public static ReadResult TooMany(string name) =>
-        new(ReadOutcome.Busy, null, name, "too many reads of many keys are waiting");
+        new(ReadOutcome.Busy, Entry: null, name, "too many reads of many keys are waiting");
 
-    /// <summary>Whether only the primary knows when the entry expires, as after a write through this process.</summary>
+    /// <summary>True if only the primary knows when the entry expires, as after a write through this process.</summary>
     public static bool LacksExpiry(in ReadResult read) =>
         read is { RemainingTimeToLive: not null, Entry.ExpiresAt: null };
 
@@ -30,55 +30,57 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
     /// Returns the results of this process in the order of the keys, with <see cref="ReadOutcome.NotCached"/> for the
     /// keys to fetch. Runs after the wait for a slot.
     /// </param>
-    /// <param name="fetch">Reads the first of the given keys, at least one.</param>
-    /// <returns>The first results, which fill the answer. All are known, except perhaps the last.</returns>
+    /// <param name="fetch">Reads the given keys. Returns the first results, at least one.</param>
+    /// <returns>The results of the first keys, up to the limit. Only the last result can be a failure.</returns>
     public Task<ReadResult[]> FillAsync(
         MultiGetRequest query,
         long maxValueBytes,
         Func<ReadResult[]> find,
         Func<string[], Task<ReadResult[]>> fetch
-    ) =>
-        limiter.RunAsync(
-            async () =>
+    ) => limiter.RunAsync(() => FetchMissesAsync(query, maxValueBytes, find, fetch), () => [TooMany(name)]);
+
+    private static async Task<ReadResult[]> FetchMissesAsync(
+        MultiGetRequest query,
+        long maxValueBytes,
+        Func<ReadResult[]> find,
+        Func<string[], Task<ReadResult[]>> fetch
+    )
+    {
+        ReadResult[] results = find();
+        long bytes = 0;
+        int count = 0; // the results before this index are part of the answer
+        int fetchedEnd = 0; // the misses before this index have been fetched
+        while (count < results.Length && bytes <= maxValueBytes)
+        {
+            if (count >= fetchedEnd && results[count].Outcome == ReadOutcome.NotCached)
             {
-                ReadResult[] results = find();
-                long bytes = 0;
-                int known = 0,
-                    fetched = 0;
-                while (known < results.Length && bytes <= maxValueBytes)
+                int[] misses = IndexesOfMisses(results, from: count);
+                ReadResult[] fetched = await fetch([.. misses.Select(index => query.Keys[index])]);
+                foreach ((int index, ReadResult result) in misses.Zip(fetched))
                 {
-                    if (known >= fetched && results[known].Outcome == ReadOutcome.NotCached)
-                    {
-                        int[] missing =
-                        [
-                            .. Enumerable
-                                .Range(known, results.Length - known)
-                                .Where(i => results[i].Outcome == ReadOutcome.NotCached)
-                                .Take(BatchLimits.MaxRequests),
-                        ];
-                        foreach (
-                            (int index, ReadResult result) in missing.Zip(
-                                await fetch([.. missing.Select(i => query.Keys[i])])
-                            )
-                        )
-                        {
-                            Forwarding reason = results[index].Forwarding;
-                            results[index] = reason == Forwarding.None ? result : result with { Forwarding = reason };
-                            fetched = index + 1;
-                        }
-                    }
-
-                    ReadResult next = results[known++];
-                    if (!MultiGetResult.IsKnown(next))
-                    {
-                        break;
-                    }
-
-                    bytes += next.Entry?.Value?.Length ?? 0;
+                    Forwarding reason = results[index].Forwarding;
+                    results[index] = reason == Forwarding.None ? result : result with { Forwarding = reason };
+                    fetchedEnd = index + 1;
                 }
+            }
 
-                return results[..known];
-            },
-            () => [TooMany(name)]
-        );
+            ReadResult next = results[count];
+            count++;
+            if (!MultiGetResult.IsKnown(next))
+            {
+                break;
+            }
+
+            bytes += next.Entry?.Value?.Length ?? 0;
+        }
+
+        return results[..count];
+    }
+
+    // Returns as many as one fetch can carry.
+    private static int[] IndexesOfMisses(ReadResult[] results, int from)
+    {
+        IEnumerable<int> indexes = Enumerable.Range(from, results.Length - from);
+        return [.. indexes.Where(i => results[i].Outcome == ReadOutcome.NotCached).Take(BatchLimits.MaxRequests)];
+    }
 }

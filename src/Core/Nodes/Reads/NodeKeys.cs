@@ -11,13 +11,15 @@ namespace Diststore.Core.Nodes.Reads;
 /// <remarks>Pages are ordered and of limited size. Each shows what the node holds at that time.</remarks>
 internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, LocalCache copies)
 {
-    /// <summary>Bytes of one page: its keys in UTF-8, and the framing of each.</summary>
+    /// <summary>Limits the bytes of one page: its keys in UTF-8, and the framing of each.</summary>
     public const int MaxPageBytes = 1 << 20;
 
-    /// <summary>Keys of one page.</summary>
+    /// <summary>Limits the keys of one page.</summary>
     public const int MaxPageKeys = 1 << 15;
 
-    /// <summary>Pages that are built at the same time. Further requests get <see cref="KeysOutcome.Busy"/>.</summary>
+    /// <summary>
+    /// Limits the pages that are built at the same time. Further requests get <see cref="KeysOutcome.Busy"/>.
+    /// </summary>
     public const int MaxConcurrent = 8;
 
     // Bytes that a message adds to each key.
@@ -37,15 +39,14 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
     {
         try
         {
-            return Interlocked.Increment(ref _activePages) <= MaxConcurrent
-                ? await ReadPageAsync(after)
-                : new KeysResult(
-                    KeysOutcome.Busy,
-                    [],
-                    null,
-                    context.Settings.Name,
-                    $"this node is already building {MaxConcurrent} pages of keys"
-                );
+            int activePages = Interlocked.Increment(ref _activePages);
+            if (activePages > MaxConcurrent)
+            {
+                string detail = $"this node is already building {MaxConcurrent} pages of keys";
+                return new KeysResult(KeysOutcome.Busy, Keys: [], Next: null, context.Settings.Name, detail);
+            }
+
+            return await ReadPageAsync(after);
         }
         finally
         {
@@ -54,32 +55,22 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
     }
 
     /// <summary>
-    /// Merges two ordered slices and removes duplicates. The page ends where the first slice ends, because the other
-    /// one may be incomplete after that point. It also ends when it is full.
+    /// Merges two ordered slices and removes duplicates. The page ends at the smaller end of the two, because that
+    /// slice may lack keys after that point. It also ends when it is full.
     /// </summary>
     public static (string[] Keys, string? Next) Merge(KeySlice left, KeySlice right, int maxBytes = MaxPageBytes)
     {
-        string? end =
-            left.End is null ? right.End
-            : right.End is null || KeyOrder.Instance.Compare(left.End, right.End) <= 0 ? left.End
-            : right.End;
+        string? end = SmallerEnd(left.End, right.End);
         var keys = new List<string>(Math.Min(left.Keys.Count + right.Keys.Count, MaxPageKeys));
         long bytes = 0;
-        for (int l = 0, r = 0; l < left.Keys.Count || r < right.Keys.Count; )
+        foreach (string key in OrderedUnion(left.Keys, right.Keys))
         {
-            int order =
-                l == left.Keys.Count ? 1
-                : r == right.Keys.Count ? -1
-                : KeyOrder.Instance.Compare(left.Keys[l], right.Keys[r]);
-            string key = order <= 0 ? left.Keys[l] : right.Keys[r];
-            l += order <= 0 ? 1 : 0;
-            r += order >= 0 ? 1 : 0;
             if (end is not null && KeyOrder.Instance.Compare(key, end) > 0)
             {
                 break;
             }
 
-            bytes += Cost(key);
+            bytes += BytesInPage(key);
             if (keys.Count > 0 && (bytes > maxBytes || keys.Count == MaxPageKeys))
             {
                 return ([.. keys], keys[^1]);
@@ -99,56 +90,103 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
     {
         var smallest = new PriorityQueue<string, string>(LargestFirst);
         long bytes = 0;
-        bool more = false;
+        bool hasMore = false;
         int seen = 0;
         foreach (string key in keys)
         {
-            if (++seen % KeysPerYield == 0)
+            seen++;
+            if (seen % KeysPerYield == 0)
             {
                 await Task.Yield();
             }
 
+            if (after is not null && KeyOrder.Instance.Compare(key, after) <= 0)
+            {
+                continue;
+            }
+
             // After the first key that did not fit, larger keys belong to the next page.
-            if (
-                (after is not null && KeyOrder.Instance.Compare(key, after) <= 0)
-                || (more && KeyOrder.Instance.Compare(key, smallest.Peek()) > 0)
-            )
+            if (hasMore && KeyOrder.Instance.Compare(key, smallest.Peek()) > 0)
             {
                 continue;
             }
 
             smallest.Enqueue(key, key);
-            bytes += Cost(key);
+            bytes += BytesInPage(key);
             while (smallest.Count > 1 && (bytes > MaxPageBytes || smallest.Count > MaxPageKeys))
             {
-                bytes -= Cost(smallest.Dequeue());
-                more = true;
+                bytes -= BytesInPage(smallest.Dequeue());
+                hasMore = true;
             }
         }
 
         string[] page = [.. smallest.UnorderedItems.Select(static item => item.Element).Order(KeyOrder.Instance)];
-        return new KeySlice(page, more ? page[^1] : null);
+        return new KeySlice(page, hasMore ? page[^1] : null);
     }
 
-    private static int Cost(string key) => Encoding.UTF8.GetByteCount(key) + FramingBytes;
+    // An end of null is larger than every key.
+    private static string? SmallerEnd(string? left, string? right)
+    {
+        if (left is null || right is null)
+        {
+            return left ?? right;
+        }
+
+        return KeyOrder.Instance.Compare(left, right) <= 0 ? left : right;
+    }
+
+    // Returns the keys of two ordered lists in order. A key that both have appears once.
+    private static IEnumerable<string> OrderedUnion(IReadOnlyList<string> left, IReadOnlyList<string> right)
+    {
+        int leftIndex = 0;
+        int rightIndex = 0;
+        while (leftIndex < left.Count && rightIndex < right.Count)
+        {
+            int order = KeyOrder.Instance.Compare(left[leftIndex], right[rightIndex]);
+            yield return order <= 0 ? left[leftIndex] : right[rightIndex];
+            if (order <= 0)
+            {
+                leftIndex++;
+            }
+
+            if (order >= 0)
+            {
+                rightIndex++;
+            }
+        }
+
+        foreach (string key in left.Skip(leftIndex).Concat(right.Skip(rightIndex)))
+        {
+            yield return key;
+        }
+    }
+
+    private static int BytesInPage(string key) => Encoding.UTF8.GetByteCount(key) + FramingBytes;
 
     private async Task<KeysResult> ReadPageAsync(string? after)
     {
         ReadSource source = roleManager.ReadSource;
-        KeySlice replicated = source.IsFromStore
-            ? await StoredAsync(after, source.PrimaryNow(context.Time))
-            : await SmallestAsync(copies.Keys, after);
+        KeySlice replicated;
+        if (source.IsFromStore)
+        {
+            replicated = await ScanStoreAsync(after, source.PrimaryNow(context.Time));
+        }
+        else
+        {
+            replicated = await SmallestAsync(copies.Keys, after);
+        }
+
         LocalKeysPage local = await context.Store.ScanLocalOnlyAsync(after, replicated.End, MaxPageBytes);
-        (string[] keys, string? next) = Merge(
-            replicated,
-            new KeySlice(local.Keys, local.HasMore ? local.Keys[^1] : null)
-        );
+        var localOnly = new KeySlice(local.Keys, End: local.HasMore ? local.Keys[^1] : null);
+        (string[] keys, string? next) = Merge(replicated, localOnly);
         return new KeysResult(KeysOutcome.Page, keys, next, context.Settings.Name);
     }
 
-    private async Task<KeySlice> StoredAsync(string? after, DateTimeOffset? now)
+    private async Task<KeySlice> ScanStoreAsync(string? after, DateTimeOffset? now)
     {
-        HeadPage page = await context.Store.ScanHeadsAsync(new HeadScan("", after, MaxPageKeys, MaxPageBytes, now));
+        HeadPage page = await context.Store.ScanHeadsAsync(
+            new HeadScan(Prefix: "", after, MaxPageKeys, MaxPageBytes, now)
+        );
         return new KeySlice([.. page.Heads.Select(static head => head.Key)], page.Next);
     }
 }

@@ -14,10 +14,11 @@ namespace Diststore.Core.Nodes.Reads;
 /// <remarks>
 /// One read takes these steps:
 /// <list type="number">
-/// <item><see cref="Node.GetAsync"/> tries this node's own data first, unless the read is strong. What is missing or
-/// too old comes here.</item>
+/// <item><see cref="ReadDispatcher"/> tries this node's own data first, unless the read is strong. If the entry is
+/// missing or too old, the read continues here.</item>
 /// <item>Concurrent reads of a key share one search.</item>
-/// <item>A node that is no in-sync master sends a who-has query, and fetches from the first holder that answers.</item>
+/// <item>A node that is not an in-sync master sends a who-has query, and fetches from the first holder that
+/// answers.</item>
 /// <item>Without a fresh value it asks the primary, which alone can say that a key does not exist.</item>
 /// <item>For a missing key, <see cref="LocalSearch"/> looks for a local-only entry, if the read includes them.</item>
 /// </list>
@@ -36,13 +37,14 @@ internal sealed class ReadPath(
     private const int MaxSingleReads = 4;
 
     private readonly LocalSearch _localSearch = new(context, locator);
-    private readonly SingleFlight<(string Key, ReadScope Scope, bool NoStore), ReadResult> _searches = new();
+    private readonly SingleFlight<SharedReadKey, ReadResult> _searches = new();
 
     private string Name => context.Settings.Name;
 
     private TimeSpan Bound => context.Settings.MaxStaleness;
 
-    // Limit of the age of the primary's list of local-only holders. The reply has to arrive within the full bound.
+    // The maximum age of the primary's list of nodes with local-only entries. The other half of the bound is for the
+    // reply.
     private TimeSpan MaxHolderListAge => context.Settings.LocalOnlyBound / 2;
 
     /// <summary>Reads a key from other nodes. <paramref name="reason"/> is why this node could not serve it.</summary>
@@ -54,23 +56,23 @@ internal sealed class ReadPath(
             return await AnswerOnlyIfCachedAsync(key, options, reason);
         }
 
-        bool asksPrimary = options.IsStrong || options.MinSequence > 0;
-        bool isJoined = false;
-        ReadResult result = asksPrimary ? default : await ShareAsync(key, options, out isJoined);
+        ReadResult result;
+        if (options.IsStrong || options.MinSequence > 0)
+        {
+            result = await AskPrimaryAsync(key, options);
+            return result with { Forwarding = reason };
+        }
+
+        result = await JoinSearchAsync(key, options, out bool isJoined);
         if (isJoined && MayHaveMissedLocalOnly(options, result))
         {
             // A shared search may have missed a local-only entry that was written or deleted since. Search again.
-            result = await ShareAsync(key, options, out _);
+            result = await JoinSearchAsync(key, options, out _);
         }
 
         // The result of a shared search may be older than this read allows.
-        if (
-            asksPrimary
-            || (
-                result.Outcome is ReadOutcome.Found or ReadOutcome.NotFound
-                && result.Age > options.EffectiveBound(Bound)
-            )
-        )
+        bool hasAnswer = result.Outcome is ReadOutcome.Found or ReadOutcome.NotFound;
+        if (hasAnswer && result.Age > options.EffectiveBound(Bound))
         {
             result = await AskPrimaryAsync(key, options);
         }
@@ -82,8 +84,8 @@ internal sealed class ReadPath(
     }
 
     /// <summary>
-    /// Reads the first of many keys, at least one. Asks the primary for all in one call. If it gives no result, reads a
-    /// few keys like single ones.
+    /// Reads many keys, and returns the first results, at least one. Asks the primary for all keys in one call. If it
+    /// gives no result, reads the first few keys one by one.
     /// </summary>
     public async Task<ReadResult[]> GetManyAsync(string[] keys, ReadOptions options)
     {
@@ -115,37 +117,62 @@ internal sealed class ReadPath(
             Forwarding.Stale => "what this node has is too old",
             _ => "this node alone cannot give the requested consistency",
         };
-        return new ReadResult(ReadOutcome.NotCached, null, name, detail, Forwarding: reason);
+        return new ReadResult(ReadOutcome.NotCached, Entry: null, name, detail, Forwarding: reason);
     }
 
     private async Task<ReadResult> AnswerOnlyIfCachedAsync(string key, ReadOptions options, Forwarding reason)
     {
-        Entry? local =
-            options.Scope == ReadScope.IncludingLocalOnly ? await context.Store.ReadLocalOnlyAsync(key) : null;
-        return local is not null ? new ReadResult(ReadOutcome.Found, local, Name) : NotCached(Name, reason);
+        bool includesLocalOnly = options.Scope == ReadScope.IncludingLocalOnly;
+        if (includesLocalOnly && await context.Store.ReadLocalOnlyAsync(key) is { } entry)
+        {
+            return new ReadResult(ReadOutcome.Found, entry, Name);
+        }
+
+        return NotCached(Name, reason);
     }
 
     // Concurrent misses for one key share one search.
-    private Task<ReadResult> ShareAsync(string key, ReadOptions options, out bool isJoined) =>
-        _searches.JoinAsync((key, options.Scope, options.NoStore), () => SearchAsync(key, options), out isJoined);
+    private Task<ReadResult> JoinSearchAsync(string key, ReadOptions options, out bool isJoined) =>
+        _searches.JoinAsync(
+            new SharedReadKey(key, options.Scope, options.NoStore),
+            () => SearchAsync(key, options),
+            out isJoined
+        );
 
     private async Task<ReadResult> SearchAsync(string key, ReadOptions options)
     {
-        bool localOnly = options.Scope == ReadScope.IncludingLocalOnly;
+        bool includesLocalOnly = options.Scope == ReadScope.IncludingLocalOnly;
 
         // An in-sync master holds all replicated keys. If it misses one, only the primary can confirm that.
         bool searchesHolders = !roleManager.ReadSource.IsFromStore;
-        WhoHasQuery? query = searchesHolders || localOnly ? queries.Send(key, localOnly) : null;
+        WhoHasQuery? query = null;
+        if (searchesHolders || includesLocalOnly)
+        {
+            query = queries.Send(key, includesLocalOnly);
+        }
+
         try
         {
-            PeerReply? fetched = !searchesHolders || query is null ? null : await FetchFromHoldersAsync(query);
-            fetched ??= await FetchFromPrimaryAsync(
-                new FetchRequest(key, localOnly ? MaxHolderListAge : Bound, IncludesLocalHolders: localOnly),
-                searchesHolders ? query : null
-            );
-            return fetched?.Reply.Entry is null
-                ? await NotFoundAsync(fetched, key, options, query)
-                : Found(fetched, options);
+            WhoHasQuery? holderQuery = searchesHolders ? query : null;
+            PeerReply? fetched = null;
+            if (holderQuery is not null)
+            {
+                fetched = await FetchFromHoldersAsync(holderQuery);
+            }
+
+            if (fetched is null)
+            {
+                TimeSpan maxAge = includesLocalOnly ? MaxHolderListAge : Bound;
+                var request = new FetchRequest(key, maxAge, IncludesLocalHolders: includesLocalOnly);
+                fetched = await FetchFromPrimaryAsync(request, holderQuery);
+            }
+
+            if (fetched?.Reply.Entry is not null)
+            {
+                return Found(fetched, options);
+            }
+
+            return await NotFoundAsync(fetched, key, options, query);
         }
         finally
         {
@@ -153,30 +180,30 @@ internal sealed class ReadPath(
         }
     }
 
-    // The result need not be fresher than the read demands.
+    // Creates the request to the primary. A read that demands more freshness than the staleness bound becomes strong.
     private FetchRequest RequestOf(string key, ReadOptions options)
     {
-        TimeSpan bound = options.EffectiveBound(Bound);
-        bool localOnly = options.Scope == ReadScope.IncludingLocalOnly;
-        TimeSpan standard = localOnly ? MaxHolderListAge : Bound;
+        TimeSpan readBound = options.EffectiveBound(Bound);
+        bool includesLocalOnly = options.Scope == ReadScope.IncludingLocalOnly;
+        TimeSpan defaultMaxAge = includesLocalOnly ? MaxHolderListAge : Bound;
         return new FetchRequest(
             key,
-            bound < standard ? bound : standard,
-            options.IsStrong || bound < Bound,
+            MaxAge: readBound < defaultMaxAge ? readBound : defaultMaxAge,
+            IsStrong: options.IsStrong || readBound < Bound,
             options.MinSequence,
-            localOnly
+            IncludesLocalHolders: includesLocalOnly
         );
     }
 
     // Returns the first results that fit into one message; none if the primary gave no answer.
     private async Task<ReadResult[]> FetchManyFromPrimaryAsync(string[] keys, ReadOptions options)
     {
-        if (await locator.CurrentAsync(writer: null) is not { } view)
+        if (await locator.FindViewAsync(writer: null) is not { } view)
         {
             return [];
         }
 
-        (IReadOnlyList<PeerReply> fetched, bool wasCalled) = await fetcher.AskManyAsync(
+        (IReadOnlyList<PeerReply> fetched, bool wasCalled) = await fetcher.FetchManyAsync(
             view.Primary.Name,
             [.. keys.Select(key => RequestOf(key, options))]
         );
@@ -196,14 +223,19 @@ internal sealed class ReadPath(
     // Does not search the copies of other nodes.
     private async Task<ReadResult> AskPrimaryAsync(string key, ReadOptions options)
     {
-        bool localOnly = options.Scope == ReadScope.IncludingLocalOnly;
+        bool includesLocalOnly = options.Scope == ReadScope.IncludingLocalOnly;
         PeerReply? fetched = await FetchFromPrimaryAsync(RequestOf(key, options));
         if (fetched?.Reply.Entry is not null)
         {
             return Found(fetched, options);
         }
 
-        WhoHasQuery? query = localOnly && fetched is not null ? queries.Send(key, includingLocalOnly: true) : null;
+        WhoHasQuery? query = null;
+        if (includesLocalOnly && fetched is not null)
+        {
+            query = queries.Send(key, includingLocalOnly: true);
+        }
+
         try
         {
             return await NotFoundAsync(fetched, key, options, query);
@@ -214,8 +246,8 @@ internal sealed class ReadPath(
         }
     }
 
-    // No entry was fetched: nobody answered, or the masters do not have the key. A node that the primary names may hold
-    // it local-only.
+    // No entry was fetched: no node answered, or the masters do not have the key. A node that the primary names may
+    // hold it local-only.
     private async Task<ReadResult> NotFoundAsync(
         PeerReply? fetched,
         string key,
@@ -227,39 +259,47 @@ internal sealed class ReadPath(
         {
             return new ReadResult(
                 ReadOutcome.Unavailable,
-                null,
+                Entry: null,
                 Name,
                 $"the current value is unknown: {observer.Now.NoAnswerReason}"
             );
         }
 
-        ReadResult none = NotFound(fetched);
+        ReadResult notFound = NotFound(fetched);
         if (options.Scope != ReadScope.IncludingLocalOnly)
         {
-            return none;
+            return notFound;
         }
 
-        LocalSearchResult find = await _localSearch.FindAsync(key, query, fetched.Reply.LocalHolders);
-        return find.Entry is not null ? new ReadResult(ReadOutcome.Found, find.Entry, Name)
-            : find.Silent is null ? none
-            : new ReadResult(
-                ReadOutcome.Unavailable,
-                null,
-                Name,
-                $"the masters do not have this key; {find.Silent} may have it, but does not answer"
-            );
+        LocalSearchResult search = await _localSearch.FindAsync(key, query, fetched.Reply.LocalHolders);
+        if (search.Entry is not null)
+        {
+            return new ReadResult(ReadOutcome.Found, search.Entry, Name);
+        }
+
+        if (search.SilentNode is not null)
+        {
+            string detail = $"the masters do not have this key; {search.SilentNode} may have it, but does not answer";
+            return new ReadResult(ReadOutcome.Unavailable, Entry: null, Name, detail);
+        }
+
+        return notFound;
     }
 
     private ReadResult NotFound(PeerReply fetched) =>
-        new(ReadOutcome.NotFound, null, Name, "no node has this key", fetched.Age(context.Time));
+        new(ReadOutcome.NotFound, Entry: null, Name, "no node has this key", fetched.Age(context.Time));
 
+    // Keeps a copy of the fetched entry if possible, and returns the result.
     private ReadResult Found(PeerReply fetched, ReadOptions options)
     {
         FetchReply reply = fetched.Reply;
-        TimeSpan? timeToLive = reply.RemainingTimeToLive - fetched.Asked.Age(context.Time);
-        bool isKept =
-            !options.NoStore
-            && roleManager.Copies.TryAdd(reply.Entry!, reply.History, reply.CompleteThrough, timeToLive);
+        TimeSpan? timeToLive = reply.RemainingTimeToLive - fetched.SentAt.Age(context.Time);
+        bool isKept = false;
+        if (!options.NoStore)
+        {
+            isKept = roleManager.Copies.TryAdd(reply.Entry!, reply.History, reply.CompleteThrough, timeToLive);
+        }
+
         var origin = new Origin(reply.History, reply.CompleteThrough);
         return new ReadResult(
             ReadOutcome.Found,
@@ -272,9 +312,16 @@ internal sealed class ReadPath(
         );
     }
 
-    private static bool MayHaveMissedLocalOnly(ReadOptions options, in ReadResult result) =>
-        options.Scope == ReadScope.IncludingLocalOnly
-        && (result.Outcome == ReadOutcome.NotFound || result.Entry?.Version == LogPosition.Zero);
+    private static bool MayHaveMissedLocalOnly(ReadOptions options, in ReadResult result)
+    {
+        if (options.Scope != ReadScope.IncludingLocalOnly)
+        {
+            return false;
+        }
+
+        bool isLocalOnlyEntry = result.Entry?.Version == LogPosition.Zero;
+        return result.Outcome == ReadOutcome.NotFound || isLocalOnlyEntry;
+    }
 
     // Fetches from the holders in the order of their answers. Returns null if none has a fresh value in time.
     private async Task<PeerReply?> FetchFromHoldersAsync(WhoHasQuery query)
@@ -287,7 +334,7 @@ internal sealed class ReadPath(
                 PeerReply? fetched = await FetchAsync("fetch", holder, new FetchRequest(query.Key, Bound));
                 if (fetched is { Reply.Status: FetchStatus.Found } && fetched.Age(context.Time) <= Bound)
                 {
-                    // The holder lags behind this node, which may just have deleted the key.
+                    // The holder may lag behind this node, which may just have deleted the key.
                     return roleManager.Copies.IsOutdated(fetched.Reply.Entry!) ? null : fetched;
                 }
             }
@@ -298,17 +345,14 @@ internal sealed class ReadPath(
             else if (!await query.WaitAsync(context.Settings.WhoHasTimeout, context.Time, context.Stopping))
             {
                 context.Instruments.QueryTimedOut();
-                if (
-                    query.IsAnswered
-                    || query.AsksEveryNode
-                    || !QuerySampler.IsSampling(context.Transport.Members.Count)
-                )
+                bool askedOnlySample = !query.AsksEveryNode && QuerySampler.IsSampling(context.Transport.Members.Count);
+                if (query.IsAnswered || !askedOnlySample)
                 {
                     return null;
                 }
 
-                // No master answered: they are unreachable, or their data is too old. Copies can still be read for a
-                // short time.
+                // No master answered: they are unreachable, or their data is too old. A node outside the sample may
+                // still have a fresh copy.
                 queries.SendToAll(query);
             }
         }
@@ -316,27 +360,31 @@ internal sealed class ReadPath(
 
     // Returns null if neither the primary nor the secondary answers for a while. If the primary fails, the who-has
     // query goes out once more, to all nodes.
-    private Task<PeerReply?> FetchFromPrimaryAsync(FetchRequest request, WhoHasQuery? query = null) =>
-        locator.CallPrimaryAsync<PeerReply>(async view =>
+    private Task<PeerReply?> FetchFromPrimaryAsync(FetchRequest request, WhoHasQuery? query = null)
+    {
+        return locator.CallPrimaryAsync<PeerReply>(TryOnceAsync);
+
+        async Task<PrimaryAttempt<PeerReply>> TryOnceAsync(MasterView view)
         {
             PeerReply? fetched = await FetchAsync("ask primary", view.Primary.Name, request);
             if (fetched is { Reply.Status: FetchStatus.Found or FetchStatus.NotFound })
             {
-                // A new primary may know other local-only holders, so an old reply does not count.
-                bool isTooOld =
-                    request.IncludesLocalHolders
-                    && fetched.Reply.Entry is null
-                    && fetched.Age(context.Time) > context.Settings.LocalOnlyBound;
-                return isTooOld ? PrimaryAttempt<PeerReply>.Again : fetched;
+                return HasOutdatedHolderList(request, fetched) ? PrimaryAttempt<PeerReply>.Retry : fetched;
             }
 
-            if (!ReferenceEquals(fetched, PeerFetcher.Throttled))
+            bool wasCalled = !ReferenceEquals(fetched, PeerFetcher.Throttled);
+            if (wasCalled)
             {
                 locator.OnPrimaryFailed(view, fetched?.Reply.View);
             }
 
-            PeerReply? found = request.IsStrong ? null : await FetchFromSecondaryAsync(view, request);
-            if (found is null && query is not null && !ReferenceEquals(fetched, PeerFetcher.Throttled))
+            PeerReply? found = null;
+            if (!request.IsStrong)
+            {
+                found = await FetchFromSecondaryAsync(view, request);
+            }
+
+            if (found is null && query is not null && wasCalled)
             {
                 if (!query.AsksEveryNode)
                 {
@@ -344,11 +392,18 @@ internal sealed class ReadPath(
                 }
 
                 found = await FetchFromHoldersAsync(query);
-                query = null;
+                query = null; // later attempts call only the masters
             }
 
-            return found ?? PrimaryAttempt<PeerReply>.Again;
-        });
+            return found ?? PrimaryAttempt<PeerReply>.Retry;
+        }
+    }
+
+    // A new primary may know other nodes with local-only entries, so an old "not found" does not count.
+    private bool HasOutdatedHolderList(FetchRequest request, PeerReply fetched) =>
+        request.IncludesLocalHolders
+        && fetched.Reply.Entry is null
+        && fetched.Age(context.Time) > context.Settings.LocalOnlyBound;
 
     // The secondary cannot confirm that a key is missing, but it can return an entry.
     private async Task<PeerReply?> FetchFromSecondaryAsync(MasterView view, FetchRequest request)
@@ -362,15 +417,24 @@ internal sealed class ReadPath(
         return fetched is { Reply.Status: FetchStatus.Found } ? fetched : null;
     }
 
-    private Task<PeerReply?> FetchAsync(string step, string node, FetchRequest request) =>
-        RequestTrace.Start(step, node) is { } span ? TraceAsync(span, node, request) : fetcher.AskAsync(node, request);
+    private Task<PeerReply?> FetchAsync(string spanName, string node, FetchRequest request)
+    {
+        Activity? span = RequestTrace.Start(spanName, node);
+        if (span is null)
+        {
+            return fetcher.FetchAsync(node, request);
+        }
 
-    private async Task<PeerReply?> TraceAsync(Activity span, string node, FetchRequest request)
+        return FetchInSpanAsync(span, node, request);
+    }
+
+    private async Task<PeerReply?> FetchInSpanAsync(Activity span, string node, FetchRequest request)
     {
         using (span)
         {
-            PeerReply? fetched = await fetcher.AskAsync(node, request);
-            span.SetTag("diststore.outcome", (fetched?.Reply.Status ?? FetchStatus.Unknown).ToString());
+            PeerReply? fetched = await fetcher.FetchAsync(node, request);
+            FetchStatus status = fetched?.Reply.Status ?? FetchStatus.Unknown;
+            span.SetTag("diststore.outcome", status.ToString());
             return fetched;
         }
     }

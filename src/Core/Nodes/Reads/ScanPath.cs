@@ -16,41 +16,27 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
     public async Task<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken)
     {
         ListResult? page = await locator.CallPrimaryAsync<ListResult>(
-            async view =>
-            {
-                ListResult? answer = await context.CallAsync(
-                    view.Primary.Name,
-                    peer => peer.ListFromPrimaryAsync(query),
-                    context.Settings.ReplyTimeout
-                );
-                return answer ?? PrimaryAttempt<ListResult>.Failed(null);
-            },
+            view => ListOnceAsync(view, query),
             cancellationToken: cancellationToken
         );
-        return page is null
-            ? new ListResult(false, [], null, default, Name, observer.Now.NoAnswerReason)
-            : page with
-            {
-                Node = Name,
-            };
+        if (page is null)
+        {
+            string reason = observer.Now.NoAnswerReason;
+            return new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Name, reason);
+        }
+
+        return page with
+        {
+            Node = Name,
+        };
     }
 
     /// <summary>Reads a page of the change feed. Stops trying when the caller cancels.</summary>
     public async Task<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken)
     {
         WatchReply? reply = await locator.CallPrimaryAsync<WatchReply>(
-            async view =>
-            {
-                WatchReply? answer = await context.CallAsync(
-                    view.Primary.Name,
-                    peer => peer.WatchAsync(query),
-                    ChangesQuery.MaxWait + context.Settings.ReplyTimeout
-                );
-                return answer is { Page: not null } or { IsGone: true } or { IsBusy: true }
-                    ? answer
-                    : PrimaryAttempt<WatchReply>.Failed(answer?.View);
-            },
-            atLeast: query.Since.HistoryBound.Epoch,
+            view => WatchOnceAsync(view, query),
+            minEpoch: query.Since.HistoryBound.Epoch,
             cancellationToken: cancellationToken
         );
         return reply switch
@@ -75,8 +61,9 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
     /// <summary>Starts a backup. Prefers the secondary, because the primary has more work.</summary>
     public async Task<BackupStart> StartBackupAsync()
     {
-        MasterView? view = await locator.CurrentAsync(writer: null);
-        foreach (MasterId master in view?.InSyncSet.Reverse() ?? [])
+        MasterView? view = await locator.FindViewAsync(writer: null);
+        IEnumerable<MasterId> secondaryFirst = view?.InSyncSet.Reverse() ?? [];
+        foreach (MasterId master in secondaryFirst)
         {
             BackupStart? start = await context.CallAsync(
                 master.Name,
@@ -89,6 +76,29 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
             }
         }
 
-        return new BackupStart(BackupOutcome.Unavailable, Name, default);
+        return new BackupStart(BackupOutcome.Unavailable, Name, Guid.Empty);
+    }
+
+    private async Task<PrimaryAttempt<ListResult>> ListOnceAsync(MasterView view, ListQuery query)
+    {
+        ListResult? page = await context.CallAsync(
+            view.Primary.Name,
+            peer => peer.ListFromPrimaryAsync(query),
+            context.Settings.ReplyTimeout
+        );
+        return page ?? PrimaryAttempt<ListResult>.Failed(repliedView: null);
+    }
+
+    private async Task<PrimaryAttempt<WatchReply>> WatchOnceAsync(MasterView view, ChangesQuery query)
+    {
+        TimeSpan timeout = ChangesQuery.MaxWait + context.Settings.ReplyTimeout;
+        WatchReply? reply = await context.CallAsync(view.Primary.Name, peer => peer.WatchAsync(query), timeout);
+        if (reply is null)
+        {
+            return PrimaryAttempt<WatchReply>.Failed(repliedView: null);
+        }
+
+        bool isFromPrimary = reply.Page is not null || reply.IsGone || reply.IsBusy;
+        return isFromPrimary ? reply : PrimaryAttempt<WatchReply>.Failed(reply.View);
     }
 }

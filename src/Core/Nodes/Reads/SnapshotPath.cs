@@ -16,59 +16,73 @@ internal sealed class SnapshotPath(
     ConcurrencyLimiter limiter
 )
 {
+    private string Name => context.Settings.Name;
+
     /// <summary>Reads all keys, and gathers all parts on this node.</summary>
     public Task<MultiGetResult> ReadAsync(MultiGetRequest query) =>
-        limiter.RunAsync(
-            async () =>
-            {
-                FreshnessTimestamp asked = FreshnessTimestamp.Now(context.Time);
-                context.Instruments.ReadMissed(query.Keys.Length);
-                SnapshotReply? reply = await AskPrimaryAsync(query, snapshots.ReadAsync);
-                IReadOnlyList<Entry?>? entries = reply is null
-                    ? null
-                    : await reply.GatherAsync(
-                        (node, id, from) =>
-                            context.CallAsync<SnapshotPart>(
-                                node,
-                                peer => peer.ReadSnapshotRestAsync(id, from),
-                                context.Settings.ReplyTimeout
-                            )
-                    );
-                return MultiGetResult.Of(
-                    reply,
-                    entries,
-                    context.Settings.Name,
-                    query.Keys.Length,
-                    asked.Age(context.Time),
-                    observer.Now
-                );
-            },
-            () => MultiGetResult.Failed(MultiGet.TooMany(context.Settings.Name))
-        );
+        limiter.RunAsync(() => ReadAllPartsAsync(query), () => MultiGetResult.Failed(MultiGet.TooMany(Name)));
 
     /// <summary>Reads all keys. The caller gathers the remaining parts.</summary>
-    public async Task<SnapshotReply> BeginAsync(MultiGetRequest query) =>
-        await AskPrimaryAsync(query, snapshots.HandleAsync)
-        ?? SnapshotReply.Without(SnapshotStatus.Unknown, context.Settings.Name);
+    public async Task<SnapshotReply> BeginAsync(MultiGetRequest query)
+    {
+        SnapshotReply? reply = await AskPrimaryAsync(query, snapshots.HandleAsync);
+        return reply ?? SnapshotReply.Without(SnapshotStatus.Unknown, Name);
+    }
 
+    private async Task<MultiGetResult> ReadAllPartsAsync(MultiGetRequest query)
+    {
+        FreshnessTimestamp sentAt = FreshnessTimestamp.Now(context.Time);
+        context.Instruments.ReadMissed(query.Keys.Length);
+        SnapshotReply? reply = await AskPrimaryAsync(query, snapshots.ReadAsync);
+        IReadOnlyList<Entry?>? entries = null;
+        if (reply is not null)
+        {
+            entries = await reply.GatherAsync(ReadPartAsync);
+        }
+
+        return MultiGetResult.Of(reply, entries, Name, query.Keys.Length, sentAt.Age(context.Time), observer.Now);
+    }
+
+    private Task<SnapshotPart?> ReadPartAsync(string node, Guid id, int from) =>
+        context.CallAsync<SnapshotPart>(
+            node,
+            peer => peer.ReadSnapshotRestAsync(id, from),
+            context.Settings.ReplyTimeout
+        );
+
+    // Uses readHere instead of a call if this node is the primary.
     private Task<SnapshotReply?> AskPrimaryAsync(
         MultiGetRequest query,
         Func<MultiGetRequest, Task<SnapshotReply>> readHere
-    ) =>
-        locator.CallPrimaryAsync<SnapshotReply>(async view =>
+    ) => locator.CallPrimaryAsync<SnapshotReply>(view => AskOnceAsync(view.Primary.Name, query, readHere));
+
+    private async Task<PrimaryAttempt<SnapshotReply>> AskOnceAsync(
+        string primary,
+        MultiGetRequest query,
+        Func<MultiGetRequest, Task<SnapshotReply>> readHere
+    )
+    {
+        SnapshotReply? reply;
+        if (primary == Name)
         {
-            SnapshotReply? reply =
-                view.Primary.Name == context.Settings.Name
-                    ? await WithTimeoutAsync(readHere(query))
-                    : await context.CallAsync<SnapshotReply>(
-                        view.Primary.Name,
-                        peer => peer.ReadSnapshotAsync(query),
-                        locator.Timeout
-                    );
-            return reply is null or { Status: SnapshotStatus.Unknown }
-                ? PrimaryAttempt<SnapshotReply>.Failed(reply?.View)
-                : reply;
-        });
+            reply = await WithTimeoutAsync(readHere(query));
+        }
+        else
+        {
+            reply = await context.CallAsync<SnapshotReply>(
+                primary,
+                peer => peer.ReadSnapshotAsync(query),
+                locator.Timeout
+            );
+        }
+
+        if (reply is null || reply.Status == SnapshotStatus.Unknown)
+        {
+            return PrimaryAttempt<SnapshotReply>.Failed(reply?.View);
+        }
+
+        return reply;
+    }
 
     private async Task<SnapshotReply?> WithTimeoutAsync(Task<SnapshotReply> read)
     {

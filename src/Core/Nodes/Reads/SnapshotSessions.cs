@@ -12,16 +12,20 @@ namespace Diststore.Core.Nodes.Reads;
 /// </summary>
 internal sealed class SnapshotSessions(NodeContext context, RoleManager roleManager)
 {
-    /// <summary>Snapshots that are read at once. Each has the values of one answer, or one larger value.</summary>
+    /// <summary>
+    /// Limits the snapshots that are read at once. Each has the values of one answer, or one larger value.
+    /// </summary>
     public const int MaxReading = 16;
 
-    /// <summary>Reads that wait for a slot, each for at most one reply timeout.</summary>
+    /// <summary>Limits the reads that wait for a slot, each for at most one reply timeout.</summary>
     public const int MaxWaiting = 1024;
 
-    /// <summary>Snapshots whose remaining parts are held. Beyond this number, large reads are refused.</summary>
+    /// <summary>
+    /// Limits the snapshots whose remaining parts are held. Beyond this number, large reads are refused.
+    /// </summary>
     public const int MaxHeld = 16;
 
-    private readonly Dictionary<Guid, Held> _held = [];
+    private readonly Dictionary<Guid, HeldSnapshot> _held = [];
     private readonly ConcurrencyLimiter _limiter = new(
         MaxReading,
         MaxWaiting,
@@ -29,16 +33,13 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
         context.Time
     );
 
-    // How long the remaining parts are held after the last request for one. A caller that waits longer has given up.
+    // The remaining parts are held this long after the last request for one. A caller that waits longer has given up.
     private TimeSpan IdleLimit => 4 * context.Settings.ReplyTimeout;
 
     /// <summary>Reads a complete snapshot, for a read on this node.</summary>
     public Task<SnapshotReply> ReadAsync(MultiGetRequest query) =>
         _limiter.RunAsync(
-            async () =>
-                roleManager.Primary is { } primary
-                    ? await primary.Reads.ReadSnapshotAsync(query)
-                    : SnapshotReply.Without(SnapshotStatus.Unknown, context.Settings.Name, roleManager.Views.Newest),
+            () => ReadAsPrimaryAsync(query),
             () => SnapshotReply.Without(SnapshotStatus.Busy, context.Settings.Name)
         );
 
@@ -46,7 +47,7 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
     public async Task<SnapshotReply> HandleAsync(MultiGetRequest query)
     {
         SnapshotReply snapshot = await ReadAsync(query);
-        Entry?[] first = TakePart(snapshot.Entries, 0);
+        Entry?[] first = TakePart(snapshot.Entries, from: 0);
         if (first.Length == snapshot.Entries.Length)
         {
             return snapshot;
@@ -57,9 +58,9 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
             return SnapshotReply.Without(SnapshotStatus.Busy, context.Settings.Name);
         }
 
-        var held = new Held(RandomIds.Create(context.Random), snapshot.Entries)
+        var held = new HeldSnapshot(RandomIds.Create(context.Random), snapshot.Entries)
         {
-            AskedAt = context.Time.GetTimestamp(),
+            LastReadAt = context.Time.GetTimestamp(),
         };
         _held.Add(held.Id, held);
         context.RunInBackground(RemoveWhenIdleAsync(held.Id));
@@ -69,13 +70,13 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
     /// <summary>Returns the part that begins at index <paramref name="from"/>; empty if it is no longer held.</summary>
     public SnapshotPart ReadRest(Guid id, int from)
     {
-        if (!_held.TryGetValue(id, out Held? held) || from < 0 || from >= held.Entries.Length)
+        if (!_held.TryGetValue(id, out HeldSnapshot? held) || from < 0 || from >= held.Entries.Length)
         {
             return new SnapshotPart([]);
         }
 
         Entry?[] part = TakePart(held.Entries, from);
-        held.AskedAt = context.Time.GetTimestamp();
+        held.LastReadAt = context.Time.GetTimestamp();
         if (from + part.Length == held.Entries.Length)
         {
             _held.Remove(id);
@@ -84,15 +85,33 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
         return new SnapshotPart(part);
     }
 
+    // Returns as many entries as fit into one message, but at least one.
     private static Entry?[] TakePart(Entry?[] entries, int from)
     {
         long bytes = 0;
-        return
-        [
-            .. entries
-                .Skip(from)
-                .TakeWhile((entry, i) => (bytes += entry?.SizeBytes ?? 0) <= BatchLimits.MaxResponseBytes || i == 0),
-        ];
+        int end = from;
+        while (end < entries.Length)
+        {
+            bytes += entries[end]?.SizeBytes ?? 0;
+            if (bytes > BatchLimits.MaxResponseBytes && end > from)
+            {
+                break;
+            }
+
+            end++;
+        }
+
+        return entries[from..end];
+    }
+
+    private async Task<SnapshotReply> ReadAsPrimaryAsync(MultiGetRequest query)
+    {
+        if (roleManager.Primary is { } primary)
+        {
+            return await primary.Reads.ReadSnapshotAsync(query);
+        }
+
+        return SnapshotReply.Without(SnapshotStatus.Unknown, context.Settings.Name, roleManager.Views.Newest);
     }
 
     // Captures only the id. Otherwise the entries would stay in memory while this method waits.
@@ -107,14 +126,14 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
 
     private void RemoveIfIdle(Guid id)
     {
-        if (_held.TryGetValue(id, out Held? held) && context.Time.GetElapsedTime(held.AskedAt) >= IdleLimit)
+        if (_held.TryGetValue(id, out HeldSnapshot? held) && context.Time.GetElapsedTime(held.LastReadAt) >= IdleLimit)
         {
             _held.Remove(id);
         }
     }
 
-    private sealed record Held(Guid Id, Entry?[] Entries)
+    private sealed record HeldSnapshot(Guid Id, Entry?[] Entries)
     {
-        public long AskedAt { get; set; }
+        public long LastReadAt { get; set; }
     }
 }

@@ -8,8 +8,8 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
-/// Searches exact versions in all that this node has: its store, pending batches included, its copies, and the stores
-/// that it keeps. Node scheduler only.
+/// Finds exact versions of keys on this node: in its store, its copies, its pending batches and its quarantined
+/// stores. Node scheduler only.
 /// </summary>
 internal sealed class VersionReader(NodeContext context, LocalCache copies)
 {
@@ -25,14 +25,17 @@ internal sealed class VersionReader(NodeContext context, LocalCache copies)
                 break;
             }
 
-            found.Add(await FindAsync(version));
-            bytes += found[^1]?.SizeBytes ?? 0;
+            Entry? entry = await FindAsync(version);
+            found.Add(entry);
+            bytes += entry?.SizeBytes ?? 0;
         }
 
         return [.. found];
     }
 
-    /// <summary>Reads the change indexes of the kept stores, see <see cref="IQuarantine.ReadIndexAsync"/>.</summary>
+    /// <summary>
+    /// Reads the change indexes of the quarantined stores, see <see cref="IQuarantine.ReadIndexAsync"/>.
+    /// </summary>
     public async Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) =>
         await context.Quarantine.ReadIndexAsync(after);
 
@@ -45,11 +48,18 @@ internal sealed class VersionReader(NodeContext context, LocalCache copies)
         }
 
         Entry? copy = copies.Find(wanted.Key).Entry;
-        return wanted.Matches(copy)
-            ? copy
-            : context
-                .Store.State.Pending.SelectMany(static batch => batch.Entries)
-                .FirstOrDefault(entry => wanted.Matches(entry))
-                ?? await context.Quarantine.ReadVersionAsync(wanted);
+        if (wanted.Matches(copy))
+        {
+            return copy;
+        }
+
+        IEnumerable<Entry> pendingEntries = context.Store.State.Pending.SelectMany(static batch => batch.Entries);
+        Entry? pending = pendingEntries.FirstOrDefault(entry => wanted.Matches(entry));
+        if (pending is not null)
+        {
+            return pending;
+        }
+
+        return await context.Quarantine.ReadVersionAsync(wanted);
     }
 }

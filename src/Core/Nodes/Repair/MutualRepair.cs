@@ -9,8 +9,9 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Repair;
 
 /// <summary>
-/// Repairs a damaged store that this node keeps, if no whole master is left. So masters whose disks are damaged at
-/// different places repair each other. The node then starts again with the repaired store. Node scheduler only.
+/// Repairs a damaged store that this node has quarantined, if no intact master is left. So two masters can repair each
+/// other if different parts of their disks are damaged. The node then restarts with the repaired store. Node scheduler
+/// only.
 /// </summary>
 internal sealed class MutualRepair(
     NodeContext context,
@@ -22,7 +23,7 @@ internal sealed class MutualRepair(
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan IntactMasterWait = TimeSpan.FromSeconds(5);
 
-    // After an error of this node's disk. Each attempt reads the whole store.
+    // The pause after an error of this node's disk. It is long, because each attempt reads all of the store.
     private static readonly TimeSpan ErrorPause = TimeSpan.FromMinutes(1);
 
     /// <summary>Looks for a store to repair until the node stops.</summary>
@@ -40,7 +41,7 @@ internal sealed class MutualRepair(
             {
                 waited += Period;
             }
-            else if (damaged.Repair is not { } last || nodes.Except(last.Asked).Any())
+            else if (IsWorthAttempt(damaged, nodes))
             {
                 await RepairAsync(damaged, nodes);
                 waited = TimeSpan.Zero;
@@ -48,33 +49,62 @@ internal sealed class MutualRepair(
         }
     }
 
-    // A store whose id cannot be read is that of this node. Without a view, as after the restart of a lone node, the
-    // store remembers it.
-    private QuarantinedStore? FindDamaged() =>
-        context.Quarantine.All.LastOrDefault(store =>
-            store is { HasDamagedData: true, Repair: not { IsComplete: true } }
-            && views.Newest?.InSyncSet.Any(master =>
-                store.StoreId == Guid.Empty ? master.Name == context.Self.Name : master.StoreId == store.StoreId
-            ) != false
-        );
+    // A second attempt can find more only if it asks a node that the last attempt did not ask.
+    private static bool IsWorthAttempt(QuarantinedStore damaged, string[] nodes) =>
+        damaged.Repair is null || nodes.Except(damaged.Repair.Asked).Any();
 
-    // Returns the names of all nodes; null if one of them is a whole master, or does not answer.
+    private QuarantinedStore? FindDamaged() => context.Quarantine.All.LastOrDefault(NeedsRepair);
+
+    private bool NeedsRepair(QuarantinedStore store)
+    {
+        if (!store.HasDamagedData || store.Repair is { IsComplete: true })
+        {
+            return false;
+        }
+
+        // A lone node knows no view after its restart, because only the damaged store has it.
+        if (views.Newest is not { } view)
+        {
+            return true;
+        }
+
+        // If the store's id cannot be read, the name of this node identifies it.
+        if (store.StoreId == Guid.Empty)
+        {
+            return view.InSyncSet.Any(master => master.Name == context.Self.Name);
+        }
+
+        return view.InSyncSet.Any(master => master.StoreId == store.StoreId);
+    }
+
+    // Returns the names of all nodes; null if one of them is an intact master, or does not answer.
     private async Task<string[]?> FindHelpersAsync(QuarantinedStore damaged)
     {
         PingReply?[] replies = await context.PingOthersAsync();
-        return replies.Contains(null) || HasIntactMaster(damaged, replies)
-            ? null
-            : [context.Self.Name, .. replies.Select(static reply => reply!.Id.Name).Order(StringComparer.Ordinal)];
+        if (replies.Contains(null) || HasIntactMaster(damaged, replies))
+        {
+            return null;
+        }
+
+        IEnumerable<string> others = replies.Select(static reply => reply!.Id.Name).Order(StringComparer.Ordinal);
+        return [context.Self.Name, .. others];
     }
 
-    // A master in sync is whole, unless its disk was rolled back: it then lacks writes that the damaged store had
-    // applied. If the position of the damaged store cannot be read, only the registry may know that.
+    // An in-sync master is intact, unless its disk was rolled back: it then lacks writes that the damaged store had
+    // applied.
     private bool HasIntactMaster(QuarantinedStore damaged, PingReply?[] replies)
     {
-        bool IsInSync(MasterId node) => views.Newest?.InSyncSet.Any(master => master.StoreId == node.StoreId) == true;
-        return observer.Now.Refusal != WriteRefusal.StoreIsOlder
-            && (IsInSync(context.Self) || replies.Any(reply => reply?.Last >= damaged.Applied && IsInSync(reply.Id)));
+        // If the position of the damaged store cannot be read, only the registry can detect such a rollback.
+        if (observer.Now.Refusal == WriteRefusal.StoreIsOlder)
+        {
+            return false;
+        }
+
+        return IsInSync(context.Self) || replies.Any(reply => reply?.Last >= damaged.Applied && IsInSync(reply.Id));
     }
+
+    private bool IsInSync(MasterId node) =>
+        views.Newest is { } view && view.InSyncSet.Any(master => master.StoreId == node.StoreId);
 
     private async Task RepairAsync(QuarantinedStore damaged, string[] nodes)
     {
@@ -88,7 +118,7 @@ internal sealed class MutualRepair(
         );
         while (await Task.WhenAny(repair, Task.Delay(Period, context.Time)) != repair)
         {
-            // A whole master may come back. Then this node syncs from it.
+            // An intact master may come back. Then this node syncs from it.
             if (HasIntactMaster(damaged, await context.PingOthersAsync()))
             {
                 stop.Cancel();
@@ -98,7 +128,7 @@ internal sealed class MutualRepair(
 
         try
         {
-            (RepairAttempt attempt, bool isUsed) = await repair;
+            (RepairAttempt attempt, bool needsRestart) = await repair;
             if (attempt.IsComplete)
             {
                 context.Log.Repaired(damaged.Name);
@@ -110,7 +140,7 @@ internal sealed class MutualRepair(
                 context.Events.RepairedInPart(attempt.Lost);
             }
 
-            if (isUsed)
+            if (needsRestart)
             {
                 context.Fail(
                     new StoreQuarantinedException($"the repaired store of {damaged.Name} replaces its empty one")
@@ -119,10 +149,8 @@ internal sealed class MutualRepair(
         }
         catch (Exception e) when (!context.Stopping.IsCancellationRequested)
         {
-            context.Log.RepairEnded(
-                damaged.Name,
-                e is OperationCanceledException ? "a whole master is back" : e.Message
-            );
+            string reason = e is OperationCanceledException ? "an intact master is back" : e.Message;
+            context.Log.RepairEnded(damaged.Name, reason);
             if (e is not (OperationCanceledException or TimeoutException))
             {
                 await context.Delay(ErrorPause);

@@ -7,13 +7,13 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Repair;
 
 /// <summary>
-/// Asks this node and the others for what a damaged store lacks. Create it on the node's scheduler. Then it is
-/// thread-safe.
+/// Asks this node and the others for the entries that a damaged store lacks. Create it on the node's scheduler. Then it
+/// is thread-safe.
 /// </summary>
 /// <param name="context">The node.</param>
 /// <param name="versions">Searches this node.</param>
 /// <param name="nodes">The names of the nodes, this one included.</param>
-/// <param name="cancellationToken">Stops all questions.</param>
+/// <param name="cancellationToken">Stops all calls.</param>
 internal sealed class RepairSource(
     NodeContext context,
     VersionReader versions,
@@ -36,47 +36,59 @@ internal sealed class RepairSource(
         _onScheduler.StartNew(() => SearchAsync(wanted)).Unwrap();
 
     public Task<KeyVersion[]> ReadIndexAsync(string node, long after) =>
-        _onScheduler
-            .StartNew(() =>
-                node == context.Self.Name
-                    ? versions.ReadQuarantinedIndexAsync(after)
-                    : AskAsync(node, peer => peer.ReadQuarantinedIndexAsync(after))
-            )
-            .Unwrap();
+        _onScheduler.StartNew(() => ReadIndexOnSchedulerAsync(node, after)).Unwrap();
 
-    // Asks one node after the other for what is still missing. Each answer may be shorter than the question, and so is
-    // the result.
+    private Task<KeyVersion[]> ReadIndexOnSchedulerAsync(string node, long after)
+    {
+        if (node == context.Self.Name)
+        {
+            return versions.ReadQuarantinedIndexAsync(after);
+        }
+
+        return AskAsync(node, peer => peer.ReadQuarantinedIndexAsync(after));
+    }
+
+    private Task<Entry?[]> ReadVersionsAtAsync(string node, KeyVersion[] wanted)
+    {
+        if (node == context.Self.Name)
+        {
+            return versions.ReadAsync(wanted);
+        }
+
+        return AskAsync(node, peer => peer.ReadVersionsAsync(wanted));
+    }
+
+    // Asks one node after the other for the versions that are still missing. A node may answer for only the first of
+    // them. The result then ends there too.
     private async Task<IReadOnlyList<Entry?>> SearchAsync(IReadOnlyList<KeyVersion> wanted)
     {
         var found = new List<Entry?>(new Entry?[wanted.Count]);
         foreach (string node in nodes)
         {
-            int[] open = [.. Enumerable.Range(0, found.Count).Where(i => found[i] is null)];
-            if (open.Length == 0)
+            int[] missing = [.. Enumerable.Range(0, found.Count).Where(i => found[i] is null)];
+            if (missing.Length == 0)
             {
                 break;
             }
 
-            KeyVersion[] asked = [.. open.Select(i => wanted[i])];
-            Entry?[] answer =
-                node == context.Self.Name
-                    ? await versions.ReadAsync(asked)
-                    : await AskAsync(node, peer => peer.ReadVersionsAsync(asked));
+            KeyVersion[] asked = [.. missing.Select(i => wanted[i])];
+            Entry?[] answer = await ReadVersionsAtAsync(node, asked);
             for (int i = 0; i < answer.Length; i++)
             {
-                found[open[i]] = asked[i].Matches(answer[i]) ? answer[i] : null;
+                found[missing[i]] = asked[i].Matches(answer[i]) ? answer[i] : null;
             }
 
-            if (answer.Length < open.Length)
+            if (answer.Length < missing.Length)
             {
-                found.RemoveRange(open[answer.Length], found.Count - open[answer.Length]);
+                int firstUnanswered = missing[answer.Length];
+                found.RemoveRange(firstUnanswered, found.Count - firstUnanswered);
             }
         }
 
         return found;
     }
 
-    // A node may have to open a damaged store first, which can take long.
+    // Retries until the node answers or leaves. It may have to open a damaged store first, which can take long.
     private async Task<T> AskAsync<T>(string node, Func<IPeer, Task<T>> call)
         where T : class
     {

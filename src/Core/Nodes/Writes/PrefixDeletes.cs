@@ -34,18 +34,15 @@ internal sealed class PrefixDeletes(
         long started = context.Time.GetTimestamp();
         long deleted = 0;
         string? after = null;
-        (LogPosition Began, LogPosition Last)? progress = null; // of the first page, and of the last one
+        LogPosition? deletedThrough = null; // from the reply to the first page
+        LogPosition last = default; // from the reply to the latest page
         while (true)
         {
             PrefixDeleteReply? reply = await DeletePageAsync();
-            if (reply is { Status: WriteOutcome.Busy } && deleted > 0 && progress is { } previous)
+            if (reply is { Status: WriteOutcome.Busy } && deleted > 0 && deletedThrough is not null)
             {
                 // The earlier pages are done and nothing of this one was started: report success, with more keys.
-                return await FinishAsync(
-                    new DeletedKeys(request.Prefix, after, previous.Began),
-                    deleted,
-                    previous.Last
-                );
+                break;
             }
 
             if (reply is not { Status: WriteOutcome.Done })
@@ -53,16 +50,19 @@ internal sealed class PrefixDeletes(
                 return Failed(reply, deleted);
             }
 
-            (deleted, after) = (deleted + reply.Deleted, reply.Next);
-            (LogPosition Began, LogPosition Last) through = (progress?.Began ?? reply.DeletedThrough, reply.Last);
-            progress = through;
-            TimeSpan passed = context.Time.GetElapsedTime(started);
-            bool isTimeUp = passed >= (deleted > 0 ? SoftTimeout : answerTimeout);
+            deleted += reply.Deleted;
+            after = reply.Next;
+            deletedThrough ??= reply.DeletedThrough;
+            last = reply.Last;
+            TimeSpan timeout = deleted > 0 ? SoftTimeout : answerTimeout;
+            bool isTimeUp = context.Time.GetElapsedTime(started) >= timeout;
             if (after is null || deleted >= request.Limit || isTimeUp)
             {
-                return await FinishAsync(new DeletedKeys(request.Prefix, after, through.Began), deleted, through.Last);
+                break;
             }
         }
+
+        return await FinishAsync(new DeletedKeys(request.Prefix, after, deletedThrough.Value), deleted, last);
 
         async Task<PrefixDeleteReply?> DeletePageAsync()
         {
@@ -79,22 +79,28 @@ internal sealed class PrefixDeletes(
 
         async Task<PrimaryAttempt<PrefixDeleteReply>> TryOnceAsync(MasterView view)
         {
-            // Count the keys that an attempt deleted before it failed.
             int limit = (int)Math.Min(request.Limit - deleted, PrimaryDeletes.MaxKeys);
-            PrefixDeleteReply? reply = await SendAsync(
-                view,
-                new PrefixDeleteRequest(view.Epoch, request.Prefix, after, limit)
-            );
+            var page = new PrefixDeleteRequest(view.Epoch, request.Prefix, after, limit);
+            PrefixDeleteReply? reply = await SendAsync(view, page);
             if (reply is null)
             {
-                locator.OnPrimaryFailed(view, null);
-                return new PrefixDeleteReply(WriteOutcome.Unknown, 0, after, null, observer.Now.NoAnswerReason);
+                locator.OnPrimaryFailed(view, repliedView: null);
+                string reason = observer.Now.NoAnswerReason;
+                return new PrefixDeleteReply(WriteOutcome.Unknown, Deleted: 0, Next: after, View: null, reason);
             }
 
-            deleted += reply.Status == WriteOutcome.Done ? 0 : reply.Deleted;
-            return reply.Status == WriteOutcome.NotPrimary
-                ? PrimaryAttempt<PrefixDeleteReply>.Failed(reply.View)
-                : reply;
+            if (reply.Status != WriteOutcome.Done)
+            {
+                // Count the keys that the attempt deleted before it failed.
+                deleted += reply.Deleted;
+            }
+
+            if (reply.Status == WriteOutcome.NotPrimary)
+            {
+                return PrimaryAttempt<PrefixDeleteReply>.Failed(reply.View);
+            }
+
+            return reply;
         }
     }
 
@@ -107,7 +113,7 @@ internal sealed class PrefixDeletes(
         return new PrefixDeleteResult(
             WriteOutcome.Done,
             deleted,
-            deletedKeys.Through is not null,
+            HasMore: deletedKeys.Through is not null,
             Name,
             DeletedRange: deletedKeys,
             Last: last
@@ -118,18 +124,21 @@ internal sealed class PrefixDeletes(
     {
         WriteOutcome outcome = reply?.Status switch
         {
-            // After a successful page, "nothing was done" would be wrong.
-            null or WriteOutcome.Unavailable or WriteOutcome.NotPrimary => deleted > 0
-                ? WriteOutcome.Unknown
-                : WriteOutcome.Unavailable,
-            WriteOutcome.Busy => deleted > 0 ? WriteOutcome.Unknown : WriteOutcome.Busy,
+            null or WriteOutcome.Unavailable or WriteOutcome.NotPrimary => WriteOutcome.Unavailable,
+            WriteOutcome.Busy => WriteOutcome.Busy,
             _ => WriteOutcome.Unknown,
         };
+        if (deleted > 0)
+        {
+            // Unavailable and Busy would tell the client that nothing was done.
+            outcome = WriteOutcome.Unknown;
+        }
+
         string reason = reply?.Detail ?? observer.Now.NoAnswerReason;
         return new PrefixDeleteResult(
             outcome,
             deleted,
-            true,
+            HasMore: true,
             Name,
             $"{reason}; {deleted} keys were deleted before; try again"
         );

@@ -43,67 +43,67 @@ internal sealed class WritePath(
     /// </summary>
     /// <param name="transaction">The transaction.</param>
     /// <param name="clientGone">
-    /// Stops further attempts, and lets the primary drop the write. Otherwise it could replace a later one of that
-    /// client.
+    /// Stops further attempts, and lets the primary drop the write. Otherwise the write could overwrite a later one of
+    /// that client.
     /// </param>
     public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken clientGone = default)
     {
         long sentAt = 0;
-        WriteReply? unknown = null; // of an earlier attempt
-        WriteReply? last;
+        WriteReply? unknownReply = null; // the reply to an earlier attempt that may have been done
+        WriteReply? lastReply;
         try
         {
-            last = await locator.CallPrimaryAsync<WriteReply>(
+            lastReply = await locator.CallPrimaryAsync<WriteReply>(
                 TryOnceAsync,
                 writer: Name,
                 cancellationToken: clientGone
             );
         }
-        catch (Exception e) when (unknown is not null && e is (OperationCanceledException or StoreFailedException))
+        catch (Exception e) when (unknownReply is not null && e is (OperationCanceledException or StoreFailedException))
         {
-            last = null; // this node ends
+            lastReply = null; // this node is stopping or has failed
         }
 
         // These refusals say nothing about an earlier attempt.
-        if (last is null or { Status: WriteOutcome.Unavailable or WriteOutcome.Busy or WriteOutcome.Outdated })
+        bool wasRefused = lastReply?.Status is WriteOutcome.Unavailable or WriteOutcome.Busy or WriteOutcome.Outdated;
+        if (lastReply is null || wasRefused)
         {
-            last = unknown ?? last;
+            lastReply = unknownReply ?? lastReply;
         }
 
-        return last is not null
-            ? await OnReplyAsync(transaction, last, sentAt)
-            : new WriteResult(WriteOutcome.Unavailable, default, Name, observer.Now.NoAnswerReason);
+        if (lastReply is null)
+        {
+            return new WriteResult(WriteOutcome.Unavailable, Version: default, Name, observer.Now.NoAnswerReason);
+        }
+
+        return await OnReplyAsync(transaction, lastReply, sentAt);
 
         async Task<PrimaryAttempt<WriteReply>> TryOnceAsync(MasterView view)
         {
             if (observer.HasLost(view))
             {
                 // The members may still list the primary. The outcome of a write that is sent there would be unknown.
-                return PrimaryAttempt<WriteReply>.Again;
+                return PrimaryAttempt<WriteReply>.Retry;
             }
 
             sentAt = context.Time.GetTimestamp();
             WriteReply? reply = await SendAsync(view, new WriteRequest(view.Epoch, transaction), clientGone);
             if (reply is null)
             {
-                locator.OnPrimaryFailed(view, null);
+                locator.OnPrimaryFailed(view, repliedView: null);
                 reply = new WriteReply(
                     WriteOutcome.Unknown,
-                    default,
+                    Version: default,
                     roleManager.Views.Newest,
                     observer.Now.NoAnswerReason
                 );
             }
 
-            if (
-                reply.Status == WriteOutcome.Unknown
-                && transaction.IdempotencyToken is not null
-                && reply.View?.History == view.History
-                && reply.View.Primary != view.Primary
-            )
+            bool hasNewPrimary = reply.View?.History == view.History && reply.View.Primary != view.Primary;
+            if (reply.Status == WriteOutcome.Unknown && transaction.IdempotencyToken is not null && hasNewPrimary)
             {
-                // No primary accepts a token without a position.
-                unknown = transaction.IdempotencyToken.Position is null ? null : reply;
+                // No primary accepts a token without a position, so such an attempt was certainly not done.
+                unknownReply = transaction.IdempotencyToken.Position is null ? null : reply;
                 return PrimaryAttempt<WriteReply>.Failed(reply.View);
             }
 
@@ -122,19 +122,22 @@ internal sealed class WritePath(
         int bytes = request.Transaction.SizeBytes;
         if (!await _limiter.AcquireAsync(bytes))
         {
-            return new WriteReply(WriteOutcome.Busy, default, view, WriteForwardingLimiter.RejectionMessage);
+            return new WriteReply(WriteOutcome.Busy, Version: default, view, WriteForwardingLimiter.RejectionMessage);
         }
 
         try
         {
             // The primary may have been replaced during the wait. If it hangs, nothing would end this call early.
-            return roleManager.Views.Newest?.Primary != view.Primary
-                ? new WriteReply(WriteOutcome.NotPrimary, default, roleManager.Views.Newest)
-                : await CallAsync(
-                    view,
-                    () => context.Peer(view.Primary.Name).WriteOnPrimaryAsync(request, clientGone),
-                    clientGone
-                );
+            if (roleManager.Views.Newest?.Primary != view.Primary)
+            {
+                return new WriteReply(WriteOutcome.NotPrimary, Version: default, roleManager.Views.Newest);
+            }
+
+            return await CallAsync(
+                view,
+                () => context.Peer(view.Primary.Name).WriteOnPrimaryAsync(request, clientGone),
+                clientGone
+            );
         }
         finally
         {
@@ -150,7 +153,7 @@ internal sealed class WritePath(
     {
         if (clientGone.IsCancellationRequested)
         {
-            return new WriteReply(WriteOutcome.Unavailable, default, null, RefusalText.Abandoned);
+            return new WriteReply(WriteOutcome.Unavailable, Version: default, View: null, RefusalText.Abandoned);
         }
 
         try
@@ -160,12 +163,12 @@ internal sealed class WritePath(
         catch (NodeNotFoundException)
         {
             // The request was not sent.
-            return new WriteReply(WriteOutcome.NotPrimary, default, null);
+            return new WriteReply(WriteOutcome.NotPrimary, Version: default, View: null);
         }
         catch (OperationCanceledException) when (clientGone.IsCancellationRequested)
         {
-            // This is no failure of the primary.
-            return new WriteReply(WriteOutcome.Unknown, default, null, RefusalText.Abandoned);
+            // This is not a failure of the primary.
+            return new WriteReply(WriteOutcome.Unknown, Version: default, View: null, RefusalText.Abandoned);
         }
         catch (Exception e)
         {
@@ -178,22 +181,25 @@ internal sealed class WritePath(
     private async Task<WriteReply> WriteHereAsync(MasterView view, WriteRequest request, CancellationToken clientGone)
     {
         await roleManager.Views.AdoptAndWaitAsync(view);
-        return roleManager.Primary is { } primary
-            ? await primary.Writes.WriteAsync(request, clientGone)
-            : new WriteReply(WriteOutcome.NotPrimary, default, roleManager.Views.Newest);
+        if (roleManager.Primary is { } primary)
+        {
+            return await primary.Writes.WriteAsync(request, clientGone);
+        }
+
+        return new WriteReply(WriteOutcome.NotPrimary, Version: default, roleManager.Views.Newest);
     }
 
-    // The next read of this client must see the write, also on this node. Whatever happens to this node's store
-    // meanwhile, the write is done: a failure ends the node elsewhere, and a disk that stands still keeps the client
-    // only for a limited time.
+    // Updates this node's copies or store, because the client's next read here must see the write.
     private async Task<WriteResult> OnReplyAsync(Transaction transaction, WriteReply reply, long sentAt)
     {
         WriteResult result = ToResult(reply, Name);
         roleManager.Copies.OnWritten(transaction, result, context.Time.GetElapsedTime(sentAt));
         if (result.IsAcknowledged && roleManager.Role == NodeRole.Secondary)
         {
-            await roleManager
-                .Replication.OnAcknowledgedAsync(result.Version)
+            // The write is done, even if this node's store now fails or hangs. So the client waits only for a limited
+            // time, and gets no error. The store reports its own failure to the node.
+            Task applied = roleManager.Replication.OnAcknowledgedAsync(result.Version);
+            await applied
                 .WaitAsync(context.Settings.ReplyTimeout, context.Time, context.Stopping)
                 .ConfigureAwait(
                     ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext

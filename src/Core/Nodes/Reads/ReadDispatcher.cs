@@ -1,0 +1,267 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes.Polling;
+using Diststore.Core.Replication;
+
+namespace Diststore.Core.Nodes.Reads;
+
+/// <summary>
+/// The first step of each read at a node. Answers from the node's own data if possible, on the caller's thread. Passes
+/// all other reads to <see cref="ReadPath"/> or <see cref="SnapshotPath"/>, on the node's scheduler. Thread-safe.
+/// </summary>
+internal sealed class ReadDispatcher(
+    NodeContext context,
+    RoleManager roleManager,
+    ActiveRequests requests,
+    LocalLookup localLookup,
+    InvalidationPoller poller,
+    ReadPath readPath,
+    SnapshotPath snapshotPath,
+    MultiGet multiGet
+)
+{
+    private readonly SharedVerification _verification = new(context, roleManager);
+
+    private string Name => context.Settings.Name;
+
+    /// <summary>Reads one key.</summary>
+    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options, CancellationToken cancellationToken)
+    {
+        if (options.IsStrong)
+        {
+            return GetStrongAsync(key, options, cancellationToken);
+        }
+
+        ValueTask<LookupResult> lookup = localLookup.FindAsync(key);
+        if (!lookup.IsCompletedSuccessfully)
+        {
+            return new ValueTask<ReadResult>(AwaitLookupAsync(lookup, key, options, cancellationToken));
+        }
+
+        LookupResult found = lookup.Result;
+        if (ToHit(found, options) is { } hit)
+        {
+            return new ValueTask<ReadResult>(hit);
+        }
+
+        return new ValueTask<ReadResult>(ForwardAsync(key, options, ForwardingReason(found), cancellationToken));
+    }
+
+    /// <summary>Reads many keys for a client of this node.</summary>
+    public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(query);
+        if (query.Options.IsStrong && query.Keys.Length > 0)
+        {
+            MultiGetResult whenStopped = MultiGetResult.Failed(Unavailable(ActiveRequests.StoppedMessage));
+            return await requests.ServeAsync(() => snapshotPath.ReadAsync(query), whenStopped, cancellationToken);
+        }
+
+        ReadResult[] results = await GetManyAsync(query, MultiGetRequest.MaxValueBytes, cancellationToken);
+        return MultiGetResult.Of(results, Name, query.Keys.Length);
+    }
+
+    /// <inheritdoc cref="Node.GetManyAsync"/>
+    public async ValueTask<ReadResult[]> GetManyForGatewayAsync(MultiGetRequest query)
+    {
+        ArgumentNullException.ThrowIfNull(query);
+        query = query with { Options = query.Options with { IncludesOrigin = true } };
+        ReadResult[] results = await GetManyAsync(query, BatchLimits.MaxResponseBytes, CancellationToken.None);
+        int count = MultiGetResult.Fit(results.Select(static result => result.Entry), BatchLimits.MaxResponseBytes);
+        return results[..count];
+    }
+
+    /// <inheritdoc cref="Node.FindManyLocallyAsync"/>
+    public async ValueTask<ReadResult?[]> FindManyLocallyAsync(IReadOnlyList<string> keys, long maxBytes)
+    {
+        ArgumentNullException.ThrowIfNull(keys);
+        IReadOnlyList<LookupResult> found = await localLookup.FindManyAsync(keys, maxBytes);
+        var hits = new ReadResult?[keys.Count];
+        for (int i = 0; i < found.Count; i++)
+        {
+            hits[i] = ToHit(found[i], new ReadOptions(IncludesOrigin: true));
+        }
+
+        return hits;
+    }
+
+    /// <summary>Reads a key that this node holds, replicated or local-only. Fetches nothing from other nodes.</summary>
+    public async Task<ReadResult> GetLocalAsync(string key)
+    {
+        LookupResult found = await localLookup.FindAsync(key);
+
+        // A poll of the primary may confirm that the entry is still current.
+        bool needsConfirmation = ToHit(found, options: default) is null && MayExist(found);
+        if (needsConfirmation && await context.OnSchedulerAsync(poller.RefreshAsync))
+        {
+            found = await localLookup.FindAsync(key);
+        }
+
+        if (ToHit(found, options: default) is { } hit)
+        {
+            return hit;
+        }
+
+        if (await context.Store.ReadLocalOnlyAsync(key) is { } localOnly)
+        {
+            return new ReadResult(ReadOutcome.Found, localOnly, Name);
+        }
+
+        if (MayExist(found))
+        {
+            return Unavailable("this node has this key, but no master confirmed that it is current");
+        }
+
+        return new ReadResult(ReadOutcome.NotFound, Entry: null, Name, "this node does not have this key");
+    }
+
+    private static bool MayExist(in LookupResult found) => found.Entry is not null || found.IsExpiryUnknown;
+
+    // Returns the results of the first keys, up to maxValueBytes. Only the last result can be a failure. If this node
+    // holds all keys, the read completes on the caller's thread.
+    private async ValueTask<ReadResult[]> GetManyAsync(
+        MultiGetRequest query,
+        long maxValueBytes,
+        CancellationToken cancellationToken
+    )
+    {
+        ReadResult[] results;
+        try
+        {
+            IReadOnlyList<LookupResult> lookups = await localLookup.FindManyAsync(
+                query.Keys,
+                query.EntryBytes(maxValueBytes)
+            );
+            results = [.. lookups.Select(found => ToHitOrNotCached(found, query.Options))];
+        }
+        catch (StoreFailedException)
+        {
+            return [StoreFailed()];
+        }
+
+        int firstMiss = Array.FindIndex(results, static result => result.Outcome == ReadOutcome.NotCached);
+        if (firstMiss < 0)
+        {
+            return results;
+        }
+
+        if (query.Options.OnlyIfCached)
+        {
+            context.Instruments.ReadMissed();
+            return results[..(firstMiss + 1)];
+        }
+
+        ReadResult[] whenStopped = [Unavailable(ActiveRequests.StoppedMessage)];
+        return await requests.ServeAsync(
+            () => FetchMissesAsync(query, maxValueBytes, results),
+            whenStopped,
+            cancellationToken
+        );
+    }
+
+    private Task<ReadResult[]> FetchMissesAsync(MultiGetRequest query, long maxValueBytes, ReadResult[] results) =>
+        multiGet.FillAsync(query, maxValueBytes, () => results, keys => readPath.GetManyAsync(keys, query.Options));
+
+    // The primary answers from memory, on the caller's thread. ReadPath handles a key that is not in memory or that has
+    // a time to live, and all strong reads at other nodes.
+    private async ValueTask<ReadResult> GetStrongAsync(
+        string key,
+        ReadOptions options,
+        CancellationToken cancellationToken
+    )
+    {
+        requests.Begin();
+        try
+        {
+            MasterView? view = roleManager.Views.Active;
+            bool mayReadHere = !options.OnlyIfCached && IsReadyPrimaryIn(view);
+            if (mayReadHere && await _verification.VerifyPrimaryAsync().WaitAsync(cancellationToken))
+            {
+                LookupResult found = localLookup.Find(key);
+
+                // The view must be the same before and after the look-up. Otherwise the value could be a copy or a
+                // secondary's.
+                bool isUsable = found.RemainingTimeToLive is null && IsReadyPrimaryIn(view);
+                if (isUsable && ToHit(found, options) is { } hit)
+                {
+                    return hit with { Forwarding = Forwarding.Request };
+                }
+            }
+
+            return await ForwardAsync(key, options, Forwarding.Request, cancellationToken);
+        }
+        finally
+        {
+            requests.End();
+        }
+    }
+
+    private bool IsReadyPrimaryIn(MasterView? view) =>
+        roleManager.ReadSource.Kind == ReadSourceKind.StoreAsPrimary && ReferenceEquals(roleManager.Views.Active, view);
+
+    // Continues a read whose look-up has to wait for the disk.
+    private async Task<ReadResult> AwaitLookupAsync(
+        ValueTask<LookupResult> lookup,
+        string key,
+        ReadOptions options,
+        CancellationToken cancellationToken
+    )
+    {
+        try
+        {
+            LookupResult found = await lookup;
+            if (ToHit(found, options) is { } hit)
+            {
+                return hit;
+            }
+
+            return await ForwardAsync(key, options, ForwardingReason(found), cancellationToken);
+        }
+        catch (StoreFailedException)
+        {
+            return StoreFailed();
+        }
+    }
+
+    private Task<ReadResult> ForwardAsync(
+        string key,
+        ReadOptions options,
+        Forwarding reason,
+        CancellationToken cancellationToken
+    )
+    {
+        ReadResult whenStopped = Unavailable(ActiveRequests.StoppedMessage);
+        return requests.ServeAsync(() => readPath.GetAsync(key, options, reason), whenStopped, cancellationToken);
+    }
+
+    private Forwarding ForwardingReason(in LookupResult found)
+    {
+        if (found.Entry is null)
+        {
+            return Forwarding.Miss;
+        }
+
+        return found.Age > context.Settings.MaxStaleness ? Forwarding.Stale : Forwarding.Request;
+    }
+
+    // Returns null if the entry is missing, or is not fresh enough for the read.
+    private ReadResult? ToHit(in LookupResult found, in ReadOptions options) =>
+        found.ToResult(options, context.Settings.MaxStaleness, Name);
+
+    private ReadResult ToHitOrNotCached(in LookupResult found, in ReadOptions options)
+    {
+        if (!options.IsStrong && ToHit(found, options) is { } hit && !MultiGet.LacksExpiry(hit))
+        {
+            return hit;
+        }
+
+        return ReadPath.NotCached(Name, ForwardingReason(found));
+    }
+
+    private ReadResult StoreFailed() => Unavailable("this node's store has failed; try another node");
+
+    private ReadResult Unavailable(string detail) => new(ReadOutcome.Unavailable, Entry: null, Name, detail);
+}

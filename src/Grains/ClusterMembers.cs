@@ -1,0 +1,91 @@
+using Diststore.Contracts;
+
+namespace Diststore.Grains;
+
+/// <summary>Provides the live nodes from the cluster's membership. A silo has its node's name. Thread-safe.</summary>
+/// <param name="membership">The silos.</param>
+/// <param name="local">This silo.</param>
+/// <param name="self">The name of this node.</param>
+public sealed class ClusterMembers(IClusterMembershipService membership, ILocalSiloDetails local, string self)
+{
+    private volatile MemberSet? _current; // of the latest snapshot; a race only creates it twice
+
+    /// <summary>The current live nodes.</summary>
+    public MemberSet Current
+    {
+        get
+        {
+            ClusterMembershipSnapshot snapshot = membership.CurrentSnapshot;
+            MemberSet? current = _current;
+            if (current is null || !ReferenceEquals(current.Snapshot, snapshot))
+            {
+                current = new MemberSet(snapshot, self, local.SiloAddress);
+                _current = current;
+            }
+
+            return current;
+        }
+    }
+
+    /// <summary>Returns the members for clients. Nodes with the same membership version return the same list.</summary>
+    public MemberList List()
+    {
+        ClusterMembershipSnapshot snapshot = membership.CurrentSnapshot;
+        IEnumerable<Member> members = snapshot
+            .Members.Values.Where(MemberSet.IsActiveOrLeaving)
+            .GroupBy(static silo => silo.Name, StringComparer.Ordinal)
+            .Select(ChooseMember);
+        return new MemberList(snapshot.Version.Value, [.. members]);
+    }
+
+    /// <summary>
+    /// Returns the members after a change since the version <paramref name="known"/>, or after a timeout.
+    /// </summary>
+    public async Task<MemberList> WaitAsync(long known, TimeSpan timeout)
+    {
+        if (membership.CurrentSnapshot.Version.Value <= known && timeout > TimeSpan.Zero)
+        {
+            TimeSpan wait = timeout < INodeGrain.MaxMembersWait ? timeout : INodeGrain.MaxMembersWait;
+            using var deadline = new CancellationTokenSource(wait);
+            try
+            {
+                await foreach (
+                    ClusterMembershipSnapshot snapshot in membership.MembershipUpdates.WithCancellation(deadline.Token)
+                )
+                {
+                    if (snapshot.Version.Value > known)
+                    {
+                        break;
+                    }
+                }
+            }
+            catch (OperationCanceledException) when (deadline.IsCancellationRequested)
+            {
+                // No change within the timeout.
+            }
+        }
+
+        return List();
+    }
+
+    // Chooses one of the silos that have the same name: an active one if possible, and then by precedence.
+    private static Member ChooseMember(IEnumerable<ClusterMember> silos)
+    {
+        ClusterMember chosen = silos
+            .OrderByDescending(static silo => silo.Status == SiloStatus.Active)
+            .ThenBy(static silo => silo.SiloAddress, Comparer<SiloAddress>.Create(CompareByPrecedence))
+            .First();
+        bool isLeaving = chosen.Status != SiloStatus.Active;
+        return new Member(chosen.Name, chosen.SiloAddress.ToParsableString(), isLeaving);
+    }
+
+    private static int CompareByPrecedence(SiloAddress one, SiloAddress other)
+    {
+        if (one.Equals(other))
+        {
+            return 0;
+        }
+
+        return MemberSet.HasPrecedenceOver(one, other) ? -1 : 1;
+    }
+}
