@@ -208,7 +208,7 @@ internal sealed class ClusterObserver(
             if (!liveStores.Contains(storeId))
             {
                 DateTimeOffset since = _missing.GetValueOrDefault(storeId)?.Since ?? now;
-                missing[storeId] = new MissingMaster(name, since, IsInMaintenance(view, storeId));
+                missing.Add(storeId, new MissingMaster(name, since, IsInMaintenance(view, storeId)));
             }
         }
     }
