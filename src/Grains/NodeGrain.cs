@@ -87,12 +87,9 @@ internal sealed class NodeGrain(
 
     public Task<ListResult> ListAsync(ListQuery query) => ServingNode().ListAsync(query).AsTask();
 
-    public Task<BackupStart> StartBackupOfAMasterAsync()
-    {
-        // Through INodeAccess, the node chooses a master. Its method for IPeer would back up its own store.
-        INodeAccess access = ServingNode();
-        return access.StartBackupAsync().AsTask();
-    }
+    // The overload with a token chooses a master. The one without would back up this node's own store.
+    public Task<BackupStart> StartBackupOfAMasterAsync() =>
+        ServingNode().StartBackupAsync(CancellationToken.None).AsTask();
 
     public Task<ClusterStatus> GetStatusAsync() => ServingNode().GetStatusAsync().AsTask();
 
