@@ -19,7 +19,7 @@ internal sealed partial class ClusterConnection(
     ConnectionGuard guard,
     NodePool nodes,
     GatewayCopies copies,
-    IRequestStats activity,
+    IRequestStats stats,
     TimeProvider time,
     IHostApplicationLifetime lifetime,
     ILoggerFactory loggers,
@@ -42,13 +42,15 @@ internal sealed partial class ClusterConnection(
     {
         try
         {
-            // Wait until HTTP listens. If its port is in use, that must be the only message.
+            // If the HTTP port is in use, that error must be the only message. So wait until the gateway listens.
             var listening = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             using CancellationTokenRegistration started = lifetime.ApplicationStarted.Register(listening.SetResult);
             await listening.Task.WaitAsync(stoppingToken);
+
             LogConnecting();
             using IHost client = await ConnectAsync(stoppingToken);
             LogConnected();
+
             var grains = client.Services.GetRequiredService<IClusterClient>();
             nodes.Connect(name => grains.GetGrain<INodeGrain>(name));
             var members = new MembershipWatcher(
@@ -58,10 +60,11 @@ internal sealed partial class ClusterConnection(
                 loggers.CreateLogger<MembershipWatcher>()
             );
             var upstream = new InvalidationUpstream(nodes, time, loggers.CreateLogger<InvalidationUpstream>());
+            var reporter = new StatsReporter(stats, nodes, time, loggers.CreateLogger<StatsReporter>());
             await Task.WhenAll(
-                members.RunAsync(grains.GetGrain<IMembersGrain>(0), stoppingToken),
+                members.RunAsync(grains.GetGrain<IMembersGrain>(primaryKey: 0), stoppingToken),
                 copies.FollowAsync(upstream, time, stoppingToken),
-                new StatsReporter(activity, nodes, time, loggers.CreateLogger<StatsReporter>()).RunAsync(stoppingToken)
+                reporter.RunAsync(stoppingToken)
             );
         }
         catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
@@ -74,7 +77,7 @@ internal sealed partial class ClusterConnection(
     {
         while (true)
         {
-            IHost client = Build();
+            IHost client = BuildClientHost();
             try
             {
                 await client.StartAsync(stopping);
@@ -90,55 +93,62 @@ internal sealed partial class ClusterConnection(
         }
     }
 
-    private IHost Build()
+    private IHost BuildClientHost()
     {
         HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(
             new HostApplicationBuilderSettings { DisableDefaults = true }
         );
         builder.Services.AddSingleton(loggers);
-        builder.UseOrleansClient(client =>
-        {
-            client.Configure<ClusterOptions>(cluster => cluster.ServiceId = cluster.ClusterId = settings.Cluster.Id);
-            client.Configure<GatewayOptions>(gateway => gateway.GatewayListRefreshPeriod = GatewayListPeriod);
-            client.Configure<ClientMessagingOptions>(messaging =>
-            {
-                messaging.ResponseTimeout = NodePool.CallTimeout;
-                // The reply tells whether a cancelled write was done.
-                messaging.WaitForCancellationAcknowledgement = true;
-            });
-            if (settings.Identity is { } identity)
-            {
-                client.Configure<ClientConnectionOptions>(connections =>
-                    connections.ConfigureConnection(connection =>
-                        guard.Connect(connection, ClusterPort.Gateway, identity)
-                    )
-                );
-            }
-
-            if (Telemetry.IsExported)
-            {
-                client.AddActivityPropagation();
-            }
-
-            client.AddGatewayCountChangedHandler(OnSilosChanged);
-            // ConnectAsync retries and logs. Orleans would make ten attempts in half a minute without a message.
-            client.UseConnectionRetryFilter(static (_, _) => Task.FromResult(false));
-            client.Services.AddSingleton<IGatewayListProvider>(_endpoints);
-        });
+        builder.UseOrleansClient(ConfigureClient);
         return builder.Build();
+    }
+
+    private void ConfigureClient(IClientBuilder client)
+    {
+        client.Configure<ClusterOptions>(cluster =>
+        {
+            cluster.ClusterId = settings.Cluster.Id;
+            cluster.ServiceId = settings.Cluster.Id;
+        });
+        client.Configure<GatewayOptions>(gateway => gateway.GatewayListRefreshPeriod = GatewayListPeriod);
+        client.Configure<ClientMessagingOptions>(messaging =>
+        {
+            messaging.ResponseTimeout = NodePool.CallTimeout;
+
+            // A cancelled write may have been done anyway, and only the node's reply shows that.
+            messaging.WaitForCancellationAcknowledgement = true;
+        });
+        if (settings.Identity is { } identity)
+        {
+            client.Configure<ClientConnectionOptions>(connections =>
+                connections.ConfigureConnection(connection => guard.Connect(connection, ClusterPort.Gateway, identity))
+            );
+        }
+
+        if (Telemetry.IsExported)
+        {
+            client.AddActivityPropagation();
+        }
+
+        client.AddGatewayCountChangedHandler(OnConnectionCountChanged);
+
+        // Turns off Orleans' retries, which would go on for half a minute without a message. ConnectAsync retries.
+        client.UseConnectionRetryFilter(static (_, _) => Task.FromResult(false));
+        client.Services.AddSingleton<IGatewayListProvider>(_endpoints);
     }
 
     private void LogFailure(Exception exception)
     {
-        string reason =
-            $"{_endpoints.Description}: {exception.GetBaseException().Message.ReplaceLineEndings(" ").TrimEnd('.')}";
+        string message = exception.GetBaseException().Message.ReplaceLineEndings(" ").TrimEnd('.');
+        string reason = $"{_endpoints.Description}: {message}";
         if (_attempts.OnFailure(reason))
         {
             LogNotConnected(reason);
         }
     }
 
-    private void OnSilosChanged(object? sender, GatewayCountChangedEventArgs connections)
+    // In Orleans' terms, a "gateway" is a silo that accepts connections of clients.
+    private void OnConnectionCountChanged(object? sender, GatewayCountChangedEventArgs connections)
     {
         if (connections.NumberOfConnectedGateways < connections.PreviousNumberOfConnectedGateways)
         {

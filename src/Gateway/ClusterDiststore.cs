@@ -14,12 +14,12 @@ using Diststore.Gateway.Settings;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// Forwards requests to the live nodes in turn. A failed read is retried at another node. A write is retried only if
-/// nothing was sent, because its outcome is unknown otherwise.
+/// Forwards requests to the live nodes, round-robin. A failed read is retried at another node. A write is retried only
+/// if nothing was sent, because its outcome is unknown otherwise.
 /// </summary>
 internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessageBus, IClusterStats, IClusterEvents
 {
-    // Each attempt can take NodePool.ReadTimeout twice.
+    // An attempt makes up to two calls, a batched read and a single read. Each can take NodePool.ReadTimeout.
     private const int MaxReadAttempts = 3;
 
     // A node that waits for a change must reply well within NodePool.ReadTimeout. Otherwise it would count as failed.
@@ -37,13 +37,20 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     /// <summary>The time after which a queued write is refused.</summary>
     internal static readonly TimeSpan MaxWriteWait = TimeSpan.FromSeconds(2);
 
-    private static readonly ReadResult TooMany = new(ReadOutcome.Busy, null, "", "too many reads wait already");
+    private const string NoReplyToWrite = "the node did not answer";
+    private const string NoReplyToRead = "the node does not answer";
+    private const string NoReplyToOperator =
+        "the node did not answer, so the outcome is unknown; check GET /v1/cluster";
+
+    private static readonly ReadResult TooManyReads = FailedRead(ReadOutcome.Busy, "too many reads wait already");
 
     private readonly NodePool _nodes;
     private readonly CachedReads _reads;
     private readonly RequestBatcher<string, ReadResult?> _batchedReads;
-    private readonly ConcurrencyLimiter _limiter;
-    private readonly ConcurrencyLimiter _localLimiter; // separate, because calls to a stalled node take longer
+    private readonly ConcurrencyLimiter _readLimiter;
+
+    // Reads of local entries have their own limiter, because a call to a named node has a longer timeout.
+    private readonly ConcurrencyLimiter _localReadLimiter;
     private readonly WriteForwardingLimiter _writeLimiter;
     private readonly LocalCache? _copies; // null if the gateway keeps no copies
     private readonly TimeProvider _time;
@@ -63,7 +70,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         _reads = new CachedReads(
             copies.Cache,
             copies.Name,
-            copies.Bound,
+            copies.MaxStaleness,
             time,
             ReadFromClusterAsync,
             ReadManyFromClusterAsync
@@ -71,15 +78,18 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         _nodes = nodes;
         _time = time;
         _logger = logger;
-        _batchedReads = new RequestBatcher<string, ReadResult?>(ReadBatchAsync, TooMany, MaxReadWait, time);
-        _limiter = SingleReads(time);
-        _localLimiter = SingleReads(time);
+        _batchedReads = new RequestBatcher<string, ReadResult?>(ReadBatchAsync, TooManyReads, MaxReadWait, time);
+        _readLimiter = CreateReadLimiter(time);
+        _localReadLimiter = CreateReadLimiter(time);
         _writeLimiter = new WriteForwardingLimiter(
             MaxWriteWait,
             time,
             TaskCreationOptions.RunContinuationsAsynchronously
         );
     }
+
+    // Creates the result of a write that got no reply.
+    private delegate TResult WriteFailureFactory<TResult>(WriteOutcome outcome, string node, string detail);
 
     /// <inheritdoc/>
     public string? NotReadyReason => _nodes.NotReadyReason;
@@ -89,6 +99,13 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
     /// <inheritdoc/>
     public bool HasLostPrimary => Availability.HasLostPrimary;
+
+    private string NoAnswerReason => _nodes.NotReadyReason ?? "no node answers";
+
+    private string UnreachableReason => _nodes.NotReadyReason ?? "no node could be reached";
+
+    private string NotSentReason =>
+        _nodes.NotReadyReason ?? "the node has just died, and nothing was sent to it; try again";
 
     /// <inheritdoc/>
     public ValueTask<ReadResult> GetAsync(
@@ -100,27 +117,31 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ReadResult> ReadFromClusterAsync(string key, ReadOptions options)
     {
-        ReadResult last = new(ReadOutcome.Unavailable, null, "");
+        ReadResult last = FailedRead(ReadOutcome.Unavailable);
         for (int attempt = 0; attempt < MaxReadAttempts; attempt++)
         {
-            try
+            if (options.AcceptsAnyCopy)
             {
-                // A batched read finds only what the node has. After a miss, the node must ask others, which takes a
-                // call for this key alone. If the queue is full, return that too: more calls would make it worse.
-                if (options.AcceptsAnyCopy && await _batchedReads.SendAsync(key) is { } result)
+                try
                 {
-                    return result;
+                    // A batched read finds only the entries that the node has itself, and returns null for a miss.
+                    // If its queue is full, it returns TooManyReads. A single read would then only add to the load.
+                    ReadResult? batched = await _batchedReads.SendAsync(key);
+                    if (batched is not null)
+                    {
+                        return batched.Value;
+                    }
+                }
+                catch (Exception)
+                {
+                    // ReadBatchAsync has ejected the node.
+                    continue;
                 }
             }
-            catch (Exception)
-            {
-                // ReadBatchAsync has ejected the node.
-                continue;
-            }
 
-            if (!await _limiter.AcquireAsync())
+            if (!await _readLimiter.AcquireAsync())
             {
-                return TooMany;
+                return TooManyReads;
             }
 
             try
@@ -129,231 +150,19 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             }
             finally
             {
-                _limiter.Release();
+                _readLimiter.Release();
             }
 
             if (last.Outcome != ReadOutcome.Unavailable)
             {
-                break;
+                return last;
             }
         }
 
-        return last.Outcome != ReadOutcome.Unavailable
-            ? last
-            : last with
-            {
-                Detail = last.Detail ?? _nodes.NotReadyReason ?? "no node answers",
-            };
-    }
-
-    /// <inheritdoc/>
-    public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default) =>
-        LimitWriteAsync(transaction.SizeBytes, () => WriteThroughAsync(transaction, cancellationToken));
-
-    /// <inheritdoc/>
-    public async ValueTask<ChangesResult> ReadChangesAsync(
-        ChangesQuery query,
-        CancellationToken cancellationToken = default
-    )
-    {
-        ChangesQuery shorter = query with { Wait = query.Wait < MaxWait ? query.Wait : MaxWait };
-        return await AnyAsync(
-            grain => grain.ReadChangesAsync(shorter),
-            static page => page.Outcome != ChangesOutcome.Unavailable
-        ) ?? new ChangesResult(ChangesOutcome.Unavailable, [], "", _nodes.NotReadyReason ?? "no node answers");
-    }
-
-    /// <inheritdoc/>
-    public async ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>
-        request.IsRepeatable
-            ? await AnyAsync(
-                grain => grain.ExchangeAsync(request),
-                static reply => reply.Outcome is not (MessageOutcome.Unavailable or MessageOutcome.Unknown)
-            ) ?? new MessageReply(MessageOutcome.Unavailable)
-            : await WriteAsync(
-                grain => grain.ExchangeAsync(request),
-                static (outcome, _, _) =>
-                    new MessageReply(
-                        outcome == WriteOutcome.Unknown ? MessageOutcome.Unknown : MessageOutcome.Unavailable
-                    )
-            );
-
-    /// <inheritdoc/>
-    public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
-    {
-        return await AnyAsync(grain => grain.ListAsync(query), static page => page.IsAvailable || page.IsBusy)
-            ?? new ListResult(false, [], null, default, "", _nodes.NotReadyReason ?? "no node answers");
-    }
-
-    /// <inheritdoc/>
-    public async ValueTask<ReadResult> GetLocalAsync(
-        string? node,
-        string key,
-        CancellationToken cancellationToken = default
-    )
-    {
-        if (!await _localLimiter.AcquireAsync())
+        return last with
         {
-            return TooMany;
-        }
-
-        try
-        {
-            return await ReadLocalAsync(node, key);
-        }
-        finally
-        {
-            _localLimiter.Release();
-        }
-    }
-
-    private async ValueTask<ReadResult> ReadLocalAsync(string? node, string key)
-    {
-        if (node is null)
-        {
-            ReadReply? any = await AnyAsync(
-                async grain => new ReadReply(await grain.GetLocalAsync(key)),
-                static _ => true
-            );
-            return any?.Result
-                ?? new ReadResult(ReadOutcome.Unavailable, null, "", _nodes.NotReadyReason ?? "no node answers");
-        }
-
-        (Reached reached, ReadResult result) = await AtAsync(node, grain => grain.GetLocalAsync(key));
-        return reached switch
-        {
-            Reached.Replied => result,
-            Reached.NoSuchNode => new ReadResult(
-                ReadOutcome.UnknownNode,
-                null,
-                "",
-                $"there is no live node named {node}"
-            ),
-            Reached.NotSent => new ReadResult(ReadOutcome.Unavailable, null, "", NotSentReason),
-            _ => new ReadResult(ReadOutcome.Unavailable, null, "", "the node does not answer"),
+            Detail = last.Detail ?? NoAnswerReason,
         };
-    }
-
-    /// <inheritdoc/>
-    public ValueTask<WriteResult> PutLocalAsync(
-        string? node,
-        string key,
-        byte[] value,
-        string? contentType,
-        CancellationToken cancellationToken = default
-    ) =>
-        LimitWriteAsync(new Write(key, value, contentType).SizeBytes, () =>
-            WriteLocalAsync(node, grain => grain.PutLocalAsync(key, value, contentType))
-        );
-
-    /// <inheritdoc/>
-    public ValueTask<WriteResult> DeleteLocalAsync(
-        string? node,
-        string key,
-        CancellationToken cancellationToken = default
-    ) => WriteLocalAsync(node, grain => grain.DeleteLocalAsync(key));
-
-    /// <inheritdoc/>
-    public async ValueTask<KeysResult> GetKeysAsync(
-        string? node,
-        string? after,
-        CancellationToken cancellationToken = default
-    )
-    {
-        if (node is null)
-        {
-            return await AnyAsync(grain => grain.GetKeysAsync(after), static page => page.Outcome == KeysOutcome.Page)
-                ?? new KeysResult(KeysOutcome.Unavailable, [], null, "", _nodes.NotReadyReason ?? "no node answers");
-        }
-
-        (Reached reached, KeysResult? result) = await AtAsync(node, grain => grain.GetKeysAsync(after));
-        return result
-            ?? (
-                reached == Reached.NoSuchNode
-                    ? new KeysResult(KeysOutcome.UnknownNode, [], null, "", $"there is no live node named {node}")
-                    : new KeysResult(KeysOutcome.Unavailable, [], null, "", "the node does not answer")
-            );
-    }
-
-    /// <inheritdoc/>
-    public async ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default) =>
-        await AnyAsync(
-            static grain => grain.StartBackupOfAMasterAsync(),
-            static start => start.Outcome != BackupOutcome.Unavailable
-        ) ?? new BackupStart(BackupOutcome.Unavailable, "", default);
-
-    /// <inheritdoc/>
-    public async ValueTask<BackupPart> ReadBackupAsync(
-        string node,
-        Guid id,
-        CancellationToken cancellationToken = default
-    )
-    {
-        (_, BackupPart? part) = await AtAsync(node, grain => grain.ReadBackupAsync(id));
-        return part ?? new BackupPart(null);
-    }
-
-    /// <inheritdoc/>
-    public async ValueTask EndBackupAsync(string node, Guid id) =>
-        await AtAsync(node, grain => grain.EndBackupAsync(id));
-
-    private static ConcurrencyLimiter SingleReads(TimeProvider time) =>
-        new(MaxSingleReads, MaxWaitingReads, MaxReadWait, time, TaskCreationOptions.RunContinuationsAsynchronously);
-
-    private async ValueTask<WriteResult> LimitWriteAsync(int bytes, Func<ValueTask<WriteResult>> write)
-    {
-        if (!await _writeLimiter.AcquireAsync(bytes))
-        {
-            return new WriteResult(WriteOutcome.Busy, default, "", WriteForwardingLimiter.RejectionMessage);
-        }
-
-        try
-        {
-            return await write();
-        }
-        finally
-        {
-            _writeLimiter.Release(bytes);
-        }
-    }
-
-    // Keeps a copy of what it has written.
-    private async ValueTask<WriteResult> WriteThroughAsync(Transaction transaction, CancellationToken cancellationToken)
-    {
-        if (cancellationToken.IsCancellationRequested)
-        {
-            return new WriteResult(WriteOutcome.Unavailable, default, "", RefusalText.Abandoned);
-        }
-
-        long sent = _time.GetTimestamp();
-        WriteResult result = await WriteAsync(grain => WriteAtAsync(grain, transaction, cancellationToken));
-        _copies?.OnWritten(transaction, result, _time.GetElapsedTime(sent));
-
-        // The node may have lost the primary. Only a few nodes are polled, so the gateway would not learn that.
-        bool hasFailed = result.Outcome is WriteOutcome.Unavailable or WriteOutcome.Unknown;
-        if (hasFailed && result.Detail != RefusalText.Abandoned)
-        {
-            _nodes.All.FirstOrDefault(node => node.Name == result.Node)?.AwaitsProbe = true;
-        }
-
-        return result;
-    }
-
-    // Orleans throws if it cancels a call before the node has begun it. That is no failure of the node.
-    private static async Task<WriteResult> WriteAtAsync(
-        INodeGrain grain,
-        Transaction transaction,
-        CancellationToken cancellationToken
-    )
-    {
-        try
-        {
-            return await grain.WriteAsync(transaction, cancellationToken);
-        }
-        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
-        {
-            return new WriteResult(WriteOutcome.Unknown, default, "", RefusalText.Abandoned);
-        }
     }
 
     private async Task<ReadResult?[]> ReadBatchAsync(string[] keys)
@@ -378,7 +187,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     {
         if (_nodes.Next() is not { } node)
         {
-            return new ReadResult(ReadOutcome.Unavailable, null, "");
+            return FailedRead(ReadOutcome.Unavailable);
         }
 
         try
@@ -388,200 +197,94 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         catch (Exception exception)
         {
             Eject(node, exception);
-            return new ReadResult(ReadOutcome.Unavailable, null, "");
+            return FailedRead(ReadOutcome.Unavailable);
         }
-    }
-
-    private ValueTask<WriteResult> WriteAsync(Func<INodeGrain, Task<WriteResult>> write) =>
-        WriteAsync(write, static (outcome, node, detail) => new WriteResult(outcome, default, node, detail));
-
-    private async ValueTask<T> WriteAsync<T>(
-        Func<INodeGrain, Task<T>> write,
-        Func<WriteOutcome, string, string, T> otherwise
-    )
-    {
-        // Try another node only if the node is gone, because then nothing was sent.
-        for (int attempt = 0; attempt <= _nodes.All.Count && _nodes.Next() is { } node; attempt++)
-        {
-            try
-            {
-                return await CallAsync(node, write, NodePool.CallTimeout);
-            }
-            catch (NodeNotFoundException exception)
-            {
-                Eject(node, exception);
-            }
-            catch (Exception exception)
-            {
-                Eject(node, exception);
-                return otherwise(WriteOutcome.Unknown, node.Name, "the node did not answer");
-            }
-        }
-
-        return otherwise(WriteOutcome.Unavailable, "", _nodes.NotReadyReason ?? "no node could be reached");
-    }
-
-    private async ValueTask<WriteResult> WriteLocalAsync(string? node, Func<INodeGrain, Task<WriteResult>> write)
-    {
-        if (node is null)
-        {
-            return await WriteAsync(write);
-        }
-
-        (Reached reached, WriteResult result) = await AtAsync(node, write);
-        return reached switch
-        {
-            Reached.Replied => result,
-            Reached.NoSuchNode => new WriteResult(WriteOutcome.UnknownNode, default, ""),
-            Reached.NotSent => new WriteResult(WriteOutcome.Unavailable, default, "", NotSentReason),
-            _ => new WriteResult(WriteOutcome.Unknown, default, "", "the node did not answer"),
-        };
-    }
-
-    private async ValueTask<TResult?> AnyAsync<TResult>(
-        Func<INodeGrain, Task<TResult>> call,
-        Func<TResult, bool> isFinal
-    )
-        where TResult : class
-    {
-        TResult? last = null;
-        for (int attempt = 0; attempt < MaxReadAttempts && _nodes.Next() is { } node; attempt++)
-        {
-            try
-            {
-                last = await CallAsync(node, call, NodePool.ReadTimeout);
-                if (isFinal(last))
-                {
-                    return last;
-                }
-            }
-            catch (Exception exception) when (exception is not OperatorRefusedException)
-            {
-                Eject(node, exception);
-            }
-        }
-
-        return last;
-    }
-
-    private async ValueTask<(Reached Reached, TResult? Result)> AtAsync<TResult>(
-        string name,
-        Func<INodeGrain, Task<TResult>> call
-    )
-    {
-        if (name.Length == 0)
-        {
-            return (Reached.NoSuchNode, default);
-        }
-
-        if (_nodes.Named(name) is not { } node)
-        {
-            return (Reached.NotSent, default);
-        }
-
-        try
-        {
-            return (Reached.Replied, await CallAsync(node, call, NodePool.CallTimeout));
-        }
-        catch (NodeNotFoundException)
-        {
-            // If this incarnation of the node has ended, another one may have started.
-            return (node.Ended.IsCancellationRequested ? Reached.NotSent : Reached.NoSuchNode, default);
-        }
-        catch (Exception exception) when (exception is not OperatorRefusedException)
-        {
-            LogCallFailed(name, exception.Message);
-            return (Reached.NoReply, default);
-        }
-    }
-
-    // Completes with the reply, at the timeout, or when the node has died.
-    private Task<TResult> CallAsync<TResult>(ClusterNode node, Func<INodeGrain, Task<TResult>> call, TimeSpan timeout)
-    {
-        CancellationToken ended = node.Ended;
-        return ended.IsCancellationRequested
-            ? Task.FromException<TResult>(new NodeNotFoundException($"{node.Name} has died"))
-            : call(node.Grain).WaitAsync(timeout, _time, ended);
-    }
-
-    private string NotSentReason =>
-        _nodes.NotReadyReason ?? "the node has just died, and nothing was sent to it; try again";
-
-    private void Eject(ClusterNode node, Exception exception)
-    {
-        _nodes.Eject(node, isGone: exception is NodeNotFoundException);
-        LogCallFailed(node.Name, exception.Message);
     }
 
     /// <inheritdoc/>
-    public ValueTask<MultiGetResult> ReadManyAsync(
-        MultiGetRequest query,
-        CancellationToken cancellationToken = default
-    ) => query.Options.IsStrong && query.Keys.Length > 0 ? ReadSnapshotAsync(query) : _reads.GetManyAsync(query);
-
-    /// <inheritdoc/>
-    public async ValueTask<PrefixDeleteResult> DeleteAsync(
-        PrefixDelete request,
-        CancellationToken cancellationToken = default
-    )
+    public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default)
     {
-        PrefixDeleteResult result = await WriteAsync(
-            grain => grain.DeleteAsync(request),
-            static (outcome, node, detail) => new PrefixDeleteResult(outcome, 0, true, node, detail)
-        );
-        if (result.DeletedRange is { } gone && _copies is not null)
+        if (query.Options.IsStrong && query.Keys.Length > 0)
         {
-            await _copies.OnDeletedAsync(gone, result.Last);
+            return new ValueTask<MultiGetResult>(ReadSnapshotAsync(query));
         }
 
-        return result;
+        return _reads.GetManyAsync(query);
     }
 
     // Returns at least the first result. Tries another node if one does not reply or has no result.
-    private Task<ReadResult[]> ReadManyFromClusterAsync(MultiGetRequest query) =>
-        _limiter.RunAsync(
-            async () =>
+    private Task<ReadResult[]> ReadManyFromClusterAsync(MultiGetRequest query)
+    {
+        return _readLimiter.RunAsync(ReadAsync, static () => [TooManyReads]);
+
+        async Task<ReadResult[]> ReadAsync()
+        {
+            ReadResult[]? results = await ReadFromAnyNodeAsync(
+                grain => grain.GetManyAsync(query),
+                isFinal: static reply => reply.Length > 0 && reply[0].Outcome != ReadOutcome.Unavailable
+            );
+            if (results is null || results.Length == 0)
             {
-                ReadResult[]? results = await AnyAsync(
-                    grain => grain.GetManyAsync(query),
-                    static reply => reply.Length > 0 && reply[0].Outcome != ReadOutcome.Unavailable
-                );
-                return results is { Length: > 0 }
-                    ? results
-                    : [new ReadResult(ReadOutcome.Unavailable, null, "", _nodes.NotReadyReason ?? "no node answers")];
-            },
-            static () => [TooMany]
-        );
+                return [FailedRead(ReadOutcome.Unavailable, NoAnswerReason)];
+            }
+
+            return results;
+        }
+    }
 
     // Any node can begin the snapshot at the primary. Further pages are read from the primary itself.
-    private ValueTask<MultiGetResult> ReadSnapshotAsync(MultiGetRequest query) =>
-        new(
-            _limiter.RunAsync(
-                async () =>
-                {
-                    long started = _time.GetTimestamp();
-                    SnapshotReply? reply = await AnyAsync(
-                        grain => grain.BeginSnapshotAsync(query),
-                        static reply => reply.Status != SnapshotStatus.Unknown
-                    );
-                    IReadOnlyList<Entry?>? entries = reply is null
-                        ? null
-                        : await reply.GatherAsync(
-                            async (node, id, from) =>
-                                (await AtAsync(node, grain => grain.ReadSnapshotRestAsync(id, from))).Result
-                        );
-                    return MultiGetResult.Of(
-                        reply,
-                        entries,
-                        reply?.Node ?? "",
-                        query.Keys.Length,
-                        _time.GetElapsedTime(started),
-                        Availability
-                    );
-                },
-                static () => MultiGetResult.Failed(TooMany)
-            )
+    private Task<MultiGetResult> ReadSnapshotAsync(MultiGetRequest query)
+    {
+        return _readLimiter.RunAsync(ReadAsync, static () => MultiGetResult.Failed(TooManyReads));
+
+        async Task<MultiGetResult> ReadAsync()
+        {
+            long startedAt = _time.GetTimestamp();
+            SnapshotReply? reply = await ReadFromAnyNodeAsync(
+                grain => grain.BeginSnapshotAsync(query),
+                isFinal: static reply => reply.Status != SnapshotStatus.Unknown
+            );
+            IReadOnlyList<Entry?>? entries = null;
+            if (reply is not null)
+            {
+                entries = await reply.GatherAsync(ReadSnapshotPartAsync);
+            }
+
+            TimeSpan elapsed = _time.GetElapsedTime(startedAt);
+            return MultiGetResult.Of(reply, entries, reply?.Node ?? "", query.Keys.Length, elapsed, Availability);
+        }
+    }
+
+    private async Task<SnapshotPart?> ReadSnapshotPartAsync(string node, Guid id, int from)
+    {
+        var reply = await CallNamedNodeAsync(node, grain => grain.ReadSnapshotRestAsync(id, from));
+        return reply.Result;
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
+    {
+        ListResult? result = await ReadFromAnyNodeAsync(
+            grain => grain.ListAsync(query),
+            isFinal: static page => page.IsAvailable || page.IsBusy
         );
+        return result
+            ?? new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Node: "", NoAnswerReason);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<ChangesResult> ReadChangesAsync(
+        ChangesQuery query,
+        CancellationToken cancellationToken = default
+    )
+    {
+        ChangesQuery limited = query with { Wait = LimitWait(query.Wait) };
+        ChangesResult? result = await ReadFromAnyNodeAsync(
+            grain => grain.ReadChangesAsync(limited),
+            isFinal: static page => page.Outcome != ChangesOutcome.Unavailable
+        );
+        return result ?? new ChangesResult(ChangesOutcome.Unavailable, Entries: [], Node: "", NoAnswerReason);
+    }
 
     /// <inheritdoc/>
     public async ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
@@ -589,24 +292,26 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         CancellationToken cancellationToken = default
     )
     {
-        // Another node would not know which invalidation datagrams this client has seen.
+        // Prefer the node that answered this client before. Another one would not know which invalidation datagrams
+        // the client has seen.
         long now = _time.GetTimestamp();
         ClusterNode? node = _nodes.All.FirstOrDefault(known =>
             known.InvalidationSource == request.LastInvalidation.IncarnationId
             && !known.IsLeaving
             && !known.IsEjected(now)
-        ) ?? _nodes.Next();
+        );
+        node ??= _nodes.Next();
         if (node is null)
         {
             return null;
         }
 
-        GatewayInvalidationRequest shorter = request with { Wait = request.Wait < MaxWait ? request.Wait : MaxWait };
+        GatewayInvalidationRequest limited = request with { Wait = LimitWait(request.Wait) };
         try
         {
             GatewayInvalidationReply? reply = await CallAsync(
                 node,
-                grain => grain.GetGatewayInvalidationsAsync(shorter),
+                grain => grain.GetGatewayInvalidationsAsync(limited),
                 NodePool.ReadTimeout
             );
             node.InvalidationSource = reply?.LastInvalidation.IncarnationId;
@@ -620,33 +325,306 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     /// <inheritdoc/>
-    public async Task<ClusterStats> GetStatsAsync() =>
-        await AnyAsync(static grain => grain.GetStatsAsync(), static _ => true) ?? new ClusterStats("", []);
+    public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default) =>
+        LimitWriteAsync(transaction.SizeBytes, () => WriteAndKeepCopyAsync(transaction, cancellationToken));
+
+    private async ValueTask<WriteResult> LimitWriteAsync(int bytes, Func<ValueTask<WriteResult>> write)
+    {
+        if (!await _writeLimiter.AcquireAsync(bytes))
+        {
+            return FailedWrite(WriteOutcome.Busy, WriteForwardingLimiter.RejectionMessage);
+        }
+
+        try
+        {
+            return await write();
+        }
+        finally
+        {
+            _writeLimiter.Release(bytes);
+        }
+    }
+
+    private async ValueTask<WriteResult> WriteAndKeepCopyAsync(
+        Transaction transaction,
+        CancellationToken cancellationToken
+    )
+    {
+        if (cancellationToken.IsCancellationRequested)
+        {
+            return FailedWrite(WriteOutcome.Unavailable, RefusalText.Abandoned);
+        }
+
+        long sentAt = _time.GetTimestamp();
+        WriteResult result = await WriteToAnyNodeAsync(grain => SendWriteAsync(grain, transaction, cancellationToken));
+        _copies?.OnWritten(transaction, result, _time.GetElapsedTime(sentAt));
+
+        // The node may have lost the primary. The gateway polls only a few nodes, so it needs a probe to find out.
+        bool hasFailed = result.Outcome is WriteOutcome.Unavailable or WriteOutcome.Unknown;
+        if (hasFailed && result.Detail != RefusalText.Abandoned)
+        {
+            if (_nodes.All.FirstOrDefault(node => node.Name == result.Node) is { } failedNode)
+            {
+                failedNode.AwaitsProbe = true;
+            }
+        }
+
+        return result;
+    }
+
+    // Orleans throws if it cancels a call before the node has begun it. The node must not be ejected for that.
+    private static async Task<WriteResult> SendWriteAsync(
+        INodeGrain grain,
+        Transaction transaction,
+        CancellationToken cancellationToken
+    )
+    {
+        try
+        {
+            return await grain.WriteAsync(transaction, cancellationToken);
+        }
+        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
+        {
+            return FailedWrite(WriteOutcome.Unknown, RefusalText.Abandoned);
+        }
+    }
 
     /// <inheritdoc/>
-    public async Task<HotKeys> GetHotKeysAsync() =>
-        await AnyAsync(static grain => grain.GetHotKeysAsync(), static _ => true) ?? new HotKeys("", 0, [], []);
+    public async ValueTask<PrefixDeleteResult> DeleteAsync(
+        PrefixDelete request,
+        CancellationToken cancellationToken = default
+    )
+    {
+        PrefixDeleteResult result = await WriteToAnyNodeAsync(grain => grain.DeleteAsync(request), CreateFailure);
+        if (result.DeletedRange is { } deleted && _copies is not null)
+        {
+            await _copies.OnDeletedAsync(deleted, result.Last);
+        }
+
+        return result;
+
+        static PrefixDeleteResult CreateFailure(WriteOutcome outcome, string node, string detail) =>
+            new(outcome, Deleted: 0, HasMore: true, node, detail);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<MessageReply> ExchangeAsync(MessageRequest request)
+    {
+        if (!request.IsRepeatable)
+        {
+            return await WriteToAnyNodeAsync(grain => grain.ExchangeAsync(request), CreateFailure);
+        }
+
+        MessageReply? result = await ReadFromAnyNodeAsync(
+            grain => grain.ExchangeAsync(request),
+            isFinal: static reply => reply.Outcome is not (MessageOutcome.Unavailable or MessageOutcome.Unknown)
+        );
+        return result ?? new MessageReply(MessageOutcome.Unavailable);
+
+        static MessageReply CreateFailure(WriteOutcome outcome, string node, string detail) =>
+            new(outcome == WriteOutcome.Unknown ? MessageOutcome.Unknown : MessageOutcome.Unavailable);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<ReadResult> GetLocalAsync(
+        string? node,
+        string key,
+        CancellationToken cancellationToken = default
+    )
+    {
+        if (!await _localReadLimiter.AcquireAsync())
+        {
+            return TooManyReads;
+        }
+
+        try
+        {
+            return await ReadLocalAsync(node, key);
+        }
+        finally
+        {
+            _localReadLimiter.Release();
+        }
+    }
+
+    private async ValueTask<ReadResult> ReadLocalAsync(string? node, string key)
+    {
+        if (node is null)
+        {
+            BoxedRead? read = await ReadFromAnyNodeAsync(async grain => new BoxedRead(await grain.GetLocalAsync(key)));
+            return read?.Result ?? FailedRead(ReadOutcome.Unavailable, NoAnswerReason);
+        }
+
+        CallResult<ReadResult> reply = await CallNamedNodeAsync(node, grain => grain.GetLocalAsync(key));
+        return reply.Outcome switch
+        {
+            CallOutcome.Replied => reply.Result,
+            CallOutcome.NoSuchNode => FailedRead(ReadOutcome.UnknownNode, NoSuchNodeReason(node)),
+            CallOutcome.NotSent => FailedRead(ReadOutcome.Unavailable, NotSentReason),
+            _ => FailedRead(ReadOutcome.Unavailable, NoReplyToRead),
+        };
+    }
+
+    /// <inheritdoc/>
+    public ValueTask<WriteResult> PutLocalAsync(
+        string? node,
+        string key,
+        byte[] value,
+        string? contentType,
+        CancellationToken cancellationToken = default
+    )
+    {
+        int bytes = new Write(key, value, contentType).SizeBytes;
+        return LimitWriteAsync(bytes, PutAsync);
+
+        ValueTask<WriteResult> PutAsync() =>
+            WriteLocalAsync(node, grain => grain.PutLocalAsync(key, value, contentType));
+    }
+
+    /// <inheritdoc/>
+    public ValueTask<WriteResult> DeleteLocalAsync(
+        string? node,
+        string key,
+        CancellationToken cancellationToken = default
+    ) => WriteLocalAsync(node, grain => grain.DeleteLocalAsync(key));
+
+    private async ValueTask<WriteResult> WriteLocalAsync(string? node, Func<INodeGrain, Task<WriteResult>> write)
+    {
+        if (node is null)
+        {
+            return await WriteToAnyNodeAsync(write);
+        }
+
+        CallResult<WriteResult> reply = await CallNamedNodeAsync(node, write);
+        return reply.Outcome switch
+        {
+            CallOutcome.Replied => reply.Result,
+            CallOutcome.NoSuchNode => FailedWrite(WriteOutcome.UnknownNode),
+            CallOutcome.NotSent => FailedWrite(WriteOutcome.Unavailable, NotSentReason),
+            _ => FailedWrite(WriteOutcome.Unknown, NoReplyToWrite),
+        };
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<KeysResult> GetKeysAsync(
+        string? node,
+        string? after,
+        CancellationToken cancellationToken = default
+    )
+    {
+        if (node is null)
+        {
+            KeysResult? result = await ReadFromAnyNodeAsync(
+                grain => grain.GetKeysAsync(after),
+                isFinal: static page => page.Outcome == KeysOutcome.Page
+            );
+            return result ?? CreateFailure(KeysOutcome.Unavailable, NoAnswerReason);
+        }
+
+        CallResult<KeysResult> reply = await CallNamedNodeAsync(node, grain => grain.GetKeysAsync(after));
+        if (reply.Outcome == CallOutcome.NoSuchNode)
+        {
+            return CreateFailure(KeysOutcome.UnknownNode, NoSuchNodeReason(node));
+        }
+
+        return reply.Result ?? CreateFailure(KeysOutcome.Unavailable, NoReplyToRead);
+
+        static KeysResult CreateFailure(KeysOutcome outcome, string detail) =>
+            new(outcome, Keys: [], Next: null, Node: "", detail);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default)
+    {
+        BackupStart? result = await ReadFromAnyNodeAsync(
+            static grain => grain.StartBackupOfAMasterAsync(),
+            isFinal: static start => start.Outcome != BackupOutcome.Unavailable
+        );
+        return result ?? new BackupStart(BackupOutcome.Unavailable, Node: "", Id: Guid.Empty);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<BackupPart> ReadBackupAsync(
+        string node,
+        Guid id,
+        CancellationToken cancellationToken = default
+    )
+    {
+        var reply = await CallNamedNodeAsync(node, grain => grain.ReadBackupAsync(id));
+        return reply.Result ?? new BackupPart(Bytes: null);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask EndBackupAsync(string node, Guid id) =>
+        await CallNamedNodeAsync(node, grain => grain.EndBackupAsync(id));
+
+    /// <inheritdoc/>
+    public async Task<ClusterStats> GetStatsAsync()
+    {
+        ClusterStats? stats = await ReadFromAnyNodeAsync(static grain => grain.GetStatsAsync());
+        return stats ?? new ClusterStats(Node: "", Members: []);
+    }
+
+    /// <inheritdoc/>
+    public async Task<HotKeys> GetHotKeysAsync()
+    {
+        HotKeys? hotKeys = await ReadFromAnyNodeAsync(static grain => grain.GetHotKeysAsync());
+        return hotKeys ?? new HotKeys(Node: "", ReadsPerSecond: 0, Keys: [], Ranks: []);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default)
+    {
+        EventList? events = await ReadFromAnyNodeAsync(grain => grain.GetEventsAsync(limit));
+        return events ?? new EventList(Node: "", Events: []);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default)
+    {
+        ClusterStatus? status = await ReadFromAnyNodeAsync(static grain => grain.GetStatusAsync());
+        status ??= new ClusterStatus(Masters: null, Nodes: [], Node: "", Availability);
+        string[] clusterWarnings = status.Warnings ?? [];
+        return status with { Warnings = [.. clusterWarnings, .. GetOwnWarnings(status)] };
+    }
+
+    private IEnumerable<string> GetOwnWarnings(ClusterStatus status)
+    {
+        if (_settings is null)
+        {
+            return [];
+        }
+
+        List<string> warnings = [.. _settings.CurrentWarnings];
+        if (OpenGatewayCheck.FindProblem(_settings, status) is { } problem)
+        {
+            warnings.Add(problem);
+        }
+
+        return warnings.Select(warning => $"gateway {_settings.Node.Name}: {warning}");
+    }
 
     /// <inheritdoc/>
     public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default)
     {
         if (node is null)
         {
-            return new RoleResult(RoleOutcome.Refused, "", "a gateway has no role; name the node with ?node=NAME");
+            const string reason = "a gateway has no role; name the node with ?node=NAME";
+            return new RoleResult(RoleOutcome.Refused, Node: "", reason);
         }
 
-        (Reached reached, RoleResult? result) = await AtAsync(node, static grain => grain.StepDownAsync());
-        return result
-            ?? reached switch
-            {
-                Reached.NoSuchNode => new RoleResult(RoleOutcome.UnknownNode, ""),
-                Reached.NotSent => new RoleResult(RoleOutcome.Unavailable, "", NotSentReason),
-                _ => new RoleResult(
-                    RoleOutcome.Unavailable,
-                    "",
-                    "the node did not answer, so the outcome is unknown; check GET /v1/cluster"
-                ),
-            };
+        CallResult<RoleResult> reply = await CallNamedNodeAsync(node, static grain => grain.StepDownAsync());
+        if (reply.Result is not null)
+        {
+            return reply.Result;
+        }
+
+        return reply.Outcome switch
+        {
+            CallOutcome.NoSuchNode => new RoleResult(RoleOutcome.UnknownNode, Node: ""),
+            CallOutcome.NotSent => new RoleResult(RoleOutcome.Unavailable, Node: "", NotSentReason),
+            _ => new RoleResult(RoleOutcome.Unavailable, Node: "", NoReplyToOperator),
+        };
     }
 
     /// <inheritdoc/>
@@ -654,60 +632,115 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         string node,
         bool acceptsDataLoss,
         CancellationToken cancellationToken = default
-    ) => CallOnceAsync(grain => grain.ForceElectionAsync(node, acceptsDataLoss));
+    ) => SendOperatorCallAsync(grain => grain.ForceElectionAsync(node, acceptsDataLoss));
 
     /// <inheritdoc/>
     public ValueTask<RoleResult> StartMaintenanceAsync(
         string node,
         TimeSpan time,
         CancellationToken cancellationToken = default
-    ) => CallOnceAsync(grain => grain.MaintainAsync(node, time));
-
-    /// <inheritdoc/>
-    public async ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default)
-    {
-        ClusterStatus status = await AnyAsync(grain => grain.GetStatusAsync(), static _ => true)
-            ?? new ClusterStatus(null, [], "", Availability);
-        IEnumerable<string> own = _settings is null
-            ? []
-            : _settings.CurrentWarnings.Append(OpenGatewayCheck.FindProblem(_settings, status)).OfType<string>();
-        return status with
-        {
-            Warnings =
-            [
-                .. status.Warnings ?? [],
-                .. own.Select(warning => $"gateway {_settings!.Node.Name}: {warning}"),
-            ],
-        };
-    }
-
-    /// <inheritdoc/>
-    public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default) =>
-        await AnyAsync(grain => grain.GetEventsAsync(limit), static _ => true) ?? new EventList("", []);
+    ) => SendOperatorCallAsync(grain => grain.MaintainAsync(node, time));
 
     /// <inheritdoc/>
     public async ValueTask ReportAsync(OperatorRequest request)
     {
         try
         {
-            await CallOnceAsync(async grain =>
+            await SendOperatorCallAsync(async grain =>
             {
                 await grain.ReportAsync(request);
-                return new RoleResult(RoleOutcome.Done, "");
+                return new RoleResult(RoleOutcome.Done, Node: "");
             });
         }
         catch (OperatorRefusedException exception)
         {
-            // The request itself was done. Only this node does not know the token.
-            LogCallFailed(null, exception.Message);
+            // The operator's request was done already. Only its report is lost, because this node refuses the token.
+            LogCallFailed(node: null, exception.Message);
         }
     }
 
-    private async ValueTask<RoleResult> CallOnceAsync(Func<INodeGrain, Task<RoleResult>> call)
+    // Sends a call that may be repeated. Tries further nodes until isFinal accepts a reply; without isFinal, any reply
+    // is accepted. Returns the last reply, or null if no node has replied.
+    private async ValueTask<TResult?> ReadFromAnyNodeAsync<TResult>(
+        Func<INodeGrain, Task<TResult>> call,
+        Func<TResult, bool>? isFinal = null
+    )
+        where TResult : class
     {
-        // Try another node only if nothing was sent. Otherwise the outcome is unknown.
-        for (int attempt = 0; attempt <= _nodes.All.Count && _nodes.Next() is { } node; attempt++)
+        TResult? last = null;
+        for (int attempt = 0; attempt < MaxReadAttempts; attempt++)
         {
+            if (_nodes.Next() is not { } node)
+            {
+                break;
+            }
+
+            try
+            {
+                last = await CallAsync(node, call, NodePool.ReadTimeout);
+                if (isFinal is null || isFinal(last))
+                {
+                    return last;
+                }
+            }
+            catch (Exception exception) when (exception is not OperatorRefusedException)
+            {
+                Eject(node, exception);
+            }
+        }
+
+        return last;
+    }
+
+    private ValueTask<WriteResult> WriteToAnyNodeAsync(Func<INodeGrain, Task<WriteResult>> write)
+    {
+        return WriteToAnyNodeAsync(write, CreateFailure);
+
+        static WriteResult CreateFailure(WriteOutcome outcome, string node, string detail) =>
+            new(outcome, Version: default, node, detail);
+    }
+
+    // Tries another node only if the node is gone, because then nothing was sent.
+    private async ValueTask<TResult> WriteToAnyNodeAsync<TResult>(
+        Func<INodeGrain, Task<TResult>> write,
+        WriteFailureFactory<TResult> createFailure
+    )
+    {
+        for (int attempt = 0; attempt <= _nodes.All.Count; attempt++)
+        {
+            if (_nodes.Next() is not { } node)
+            {
+                break;
+            }
+
+            try
+            {
+                return await CallAsync(node, write, NodePool.CallTimeout);
+            }
+            catch (NodeNotFoundException exception)
+            {
+                Eject(node, exception);
+            }
+            catch (Exception exception)
+            {
+                Eject(node, exception);
+                return createFailure(WriteOutcome.Unknown, node.Name, NoReplyToWrite);
+            }
+        }
+
+        return createFailure(WriteOutcome.Unavailable, node: "", UnreachableReason);
+    }
+
+    // Tries another node only if the node is gone, because then nothing was sent. Throws if a node refuses the token.
+    private async ValueTask<RoleResult> SendOperatorCallAsync(Func<INodeGrain, Task<RoleResult>> call)
+    {
+        for (int attempt = 0; attempt <= _nodes.All.Count; attempt++)
+        {
+            if (_nodes.Next() is not { } node)
+            {
+                break;
+            }
+
             try
             {
                 return await CallAsync(node, call, NodePool.CallTimeout);
@@ -719,28 +752,91 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             catch (Exception exception) when (exception is not OperatorRefusedException)
             {
                 Eject(node, exception);
-                return new RoleResult(
-                    RoleOutcome.Unavailable,
-                    "",
-                    "the node did not answer, so the outcome is unknown; check GET /v1/cluster"
-                );
+                return new RoleResult(RoleOutcome.Unavailable, Node: "", NoReplyToOperator);
             }
         }
 
-        return new RoleResult(RoleOutcome.Unavailable, "", _nodes.NotReadyReason ?? "no node could be reached");
+        return new RoleResult(RoleOutcome.Unavailable, Node: "", UnreachableReason);
     }
 
+    private async ValueTask<CallResult<TResult>> CallNamedNodeAsync<TResult>(
+        string name,
+        Func<INodeGrain, Task<TResult>> call
+    )
+    {
+        if (name.Length == 0)
+        {
+            return new CallResult<TResult>(CallOutcome.NoSuchNode);
+        }
+
+        if (_nodes.Named(name) is not { } node)
+        {
+            return new CallResult<TResult>(CallOutcome.NotSent);
+        }
+
+        try
+        {
+            TResult result = await CallAsync(node, call, NodePool.CallTimeout);
+            return new CallResult<TResult>(CallOutcome.Replied, result);
+        }
+        catch (NodeNotFoundException)
+        {
+            // If this incarnation of the node has ended, another one may have started. So the caller should try again.
+            bool hasEnded = node.Ended.IsCancellationRequested;
+            return new CallResult<TResult>(hasEnded ? CallOutcome.NotSent : CallOutcome.NoSuchNode);
+        }
+        catch (Exception exception) when (exception is not OperatorRefusedException)
+        {
+            LogCallFailed(name, exception.Message);
+            return new CallResult<TResult>(CallOutcome.NoReply);
+        }
+    }
+
+    // Completes with the reply, at the timeout, or when the node has died.
+    private Task<TResult> CallAsync<TResult>(ClusterNode node, Func<INodeGrain, Task<TResult>> call, TimeSpan timeout)
+    {
+        CancellationToken ended = node.Ended;
+        if (ended.IsCancellationRequested)
+        {
+            return Task.FromException<TResult>(new NodeNotFoundException($"{node.Name} has died"));
+        }
+
+        return call(node.Grain).WaitAsync(timeout, _time, ended);
+    }
+
+    private void Eject(ClusterNode node, Exception exception)
+    {
+        _nodes.Eject(node, isGone: exception is NodeNotFoundException);
+        LogCallFailed(node.Name, exception.Message);
+    }
+
+    private static ConcurrencyLimiter CreateReadLimiter(TimeProvider time) =>
+        new(MaxSingleReads, MaxWaitingReads, MaxReadWait, time, TaskCreationOptions.RunContinuationsAsynchronously);
+
+    private static TimeSpan LimitWait(TimeSpan wait) => wait < MaxWait ? wait : MaxWait;
+
+    private static string NoSuchNodeReason(string node) => $"there is no live node named {node}";
+
+    private static ReadResult FailedRead(ReadOutcome outcome, string? detail = null) =>
+        new(outcome, Entry: null, Node: "", detail);
+
+    private static WriteResult FailedWrite(WriteOutcome outcome, string? detail = null) =>
+        new(outcome, Version: default, Node: "", detail);
+
     // The outcome of a call to a named node.
-    private enum Reached
+    private enum CallOutcome
     {
         Replied = 0,
         NoSuchNode = 1,
         NoReply = 2,
-        NotSent = 3, // not connected yet, or the node has just died
+        NotSent = 3, // the gateway is not connected yet, or the node has just died
     }
 
-    // AnyAsync needs a class.
-    private sealed record ReadReply(ReadResult Result);
+    // Result is set only if the node has replied.
+    private readonly record struct CallResult<TResult>(CallOutcome Outcome, TResult? Result = default);
+
+    // ReadResult is a struct, and ReadFromAnyNodeAsync needs a class so that it can return null.
+    private sealed record BoxedRead(ReadResult Result);
 
     [LoggerMessage(2020, LogLevel.Debug, "A call to {Node} failed: {Reason}")]
     private partial void LogCallFailed(string? node, string reason);

@@ -5,8 +5,8 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// One incarnation of a node that the gateway can call. A call to a dead silo, or one that was routed through it, never
-/// gets a reply. So callers also wait for <see cref="Ended"/>. Thread-safe.
+/// One incarnation of a node that the gateway can call. Orleans may route a call through any silo. If that silo or the
+/// node dies, the call never gets a reply. So callers also wait for <see cref="Ended"/>. Thread-safe.
 /// </summary>
 [SuppressMessage(
     "Reliability",
@@ -15,17 +15,20 @@ namespace Diststore.Gateway;
 )]
 internal sealed class ClusterNode(string name, string incarnation, INodeGrain grain)
 {
-    /// <summary>The limit of lost connections by which calls are grouped. Older calls end at their timeout.</summary>
+    /// <summary>
+    /// Each lost connection begins a new generation of calls. This is the limit of earlier generations that can still
+    /// be cancelled. Older calls end at their timeout.
+    /// </summary>
     public const int MaxConnectionGenerations = 8;
 
     private readonly Lock _lock = new();
-    private readonly Queue<CancellationTokenSource> _earlier = new(); // guarded by _lock
-    private CancellationTokenSource _now = new(); // written under _lock
+    private readonly Queue<CancellationTokenSource> _earlierCalls = new(); // guarded by _lock
+    private CancellationTokenSource _currentCalls = new(); // written under _lock
 
     private long _ejectedUntil; // a timestamp of NodePool's TimeProvider
     private volatile bool _isLeaving;
     private volatile bool _awaitsProbe;
-    private volatile object? _invalidationSource; // a Guid is too large to be read at once
+    private volatile object? _invalidationSource; // boxed, because a Guid cannot be read atomically
 
     public string Name { get; } = name;
 
@@ -34,14 +37,14 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
 
     public INodeGrain Grain { get; } = grain;
 
-    /// <summary>Whether the node is stopping. It completes the requests in flight and refuses new ones.</summary>
+    /// <summary>True if the node is stopping. It completes the requests in flight and refuses new ones.</summary>
     public bool IsLeaving
     {
         get => _isLeaving;
         set => _isLeaving = value;
     }
 
-    /// <summary>Whether the node stays ejected until it replies to a probe.</summary>
+    /// <summary>True if the node stays ejected until it replies to a probe.</summary>
     public bool AwaitsProbe
     {
         get => _awaitsProbe;
@@ -58,48 +61,59 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
     /// <summary>The timestamp until which the node is ejected.</summary>
     public long EjectedUntil => Volatile.Read(ref _ejectedUntil);
 
-    /// <summary>For a call that starts now: cancelled when a reply is no longer possible.</summary>
-    public CancellationToken Ended => Volatile.Read(ref _now).Token;
+    /// <summary>The token for a call that starts now. It is cancelled when a reply is no longer possible.</summary>
+    public CancellationToken Ended => Volatile.Read(ref _currentCalls).Token;
 
-    /// <summary>Ejects the node until the timestamp, or longer if it is already ejected.</summary>
+    /// <summary>Ejects the node until the timestamp. A longer ejection stays as it is.</summary>
     public void EjectUntil(long timestamp)
     {
-        long before;
-        do
+        while (true)
         {
-            before = EjectedUntil;
-        } while (timestamp > before && Interlocked.CompareExchange(ref _ejectedUntil, timestamp, before) != before);
-    }
-
-    /// <summary>Returns whether the node is ejected at the timestamp.</summary>
-    public bool IsEjected(long timestamp) => AwaitsProbe || timestamp < EjectedUntil;
-
-    /// <summary>Handles the loss of a connection. Earlier calls may have been routed through that silo.</summary>
-    public void OnConnectionLost()
-    {
-        lock (_lock)
-        {
-            if (_now.IsCancellationRequested)
+            long current = EjectedUntil;
+            if (timestamp <= current)
             {
                 return;
             }
 
-            if (_earlier.Count == MaxConnectionGenerations)
+            if (Interlocked.CompareExchange(ref _ejectedUntil, timestamp, current) == current)
             {
-                _earlier.Dequeue();
+                return;
+            }
+        }
+    }
+
+    /// <summary>Returns true if the node is ejected at the timestamp.</summary>
+    public bool IsEjected(long timestamp) => AwaitsProbe || timestamp < EjectedUntil;
+
+    /// <summary>
+    /// Begins a new generation of calls, because the gateway has lost its connection to some silo. The earlier calls
+    /// may have been routed through that silo.
+    /// </summary>
+    public void OnConnectionLost()
+    {
+        lock (_lock)
+        {
+            if (_currentCalls.IsCancellationRequested)
+            {
+                return;
             }
 
-            _earlier.Enqueue(_now);
-            Volatile.Write(ref _now, new CancellationTokenSource());
+            if (_earlierCalls.Count == MaxConnectionGenerations)
+            {
+                _earlierCalls.Dequeue();
+            }
+
+            _earlierCalls.Enqueue(_currentCalls);
+            Volatile.Write(ref _currentCalls, new CancellationTokenSource());
         }
     }
 
     /// <summary>Ends the calls from before the last lost connection. Call it when that silo is dead.</summary>
-    public void EndEarlier()
+    public void EndEarlierCalls()
     {
         lock (_lock)
         {
-            while (_earlier.TryDequeue(out CancellationTokenSource? calls))
+            while (_earlierCalls.TryDequeue(out CancellationTokenSource? calls))
             {
                 // Asynchronous, so that the callers do not continue under this lock.
                 _ = calls.CancelAsync();
@@ -108,12 +122,12 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
     }
 
     /// <summary>Ends all calls, because this incarnation of the node has ended.</summary>
-    public void End()
+    public void EndAllCalls()
     {
-        EndEarlier();
+        EndEarlierCalls();
         lock (_lock)
         {
-            _ = _now.CancelAsync();
+            _ = _currentCalls.CancelAsync();
         }
     }
 }

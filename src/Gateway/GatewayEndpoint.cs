@@ -23,24 +23,24 @@ internal sealed record GatewayEndpoint(string Host, int Port)
         }
 
         int colon = text.LastIndexOf(':');
-        if (
-            colon <= 0
-            || !ushort.TryParse(
-                text.AsSpan(colon + 1),
-                NumberStyles.None,
-                CultureInfo.InvariantCulture,
-                out ushort port
-            )
-            || port == 0
-        )
+        if (colon <= 0)
+        {
+            return null;
+        }
+
+        ReadOnlySpan<char> portText = text.AsSpan(colon + 1);
+        if (!ushort.TryParse(portText, NumberStyles.None, CultureInfo.InvariantCulture, out ushort port) || port == 0)
         {
             return null;
         }
 
         string host = text[..colon];
-        return IPAddress.TryParse(host, out IPAddress? address) ? new GatewayEndpoint(address.ToString(), port)
-            : Uri.CheckHostName(host) == UriHostNameType.Dns ? new GatewayEndpoint(host, port)
-            : null;
+        if (IPAddress.TryParse(host, out IPAddress? address))
+        {
+            return new GatewayEndpoint(address.ToString(), port);
+        }
+
+        return Uri.CheckHostName(host) == UriHostNameType.Dns ? new GatewayEndpoint(host, port) : null;
     }
 
     /// <inheritdoc/>

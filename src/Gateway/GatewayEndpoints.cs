@@ -28,8 +28,8 @@ internal sealed class GatewayEndpoints(
     /// <summary>The timeout for resolving a name. Afterwards its previous addresses are used.</summary>
     public static readonly TimeSpan LookUpTimeout = TimeSpan.FromSeconds(2);
 
-    // By index in endpoints; arrays are replaced, not modified.
-    private readonly IPAddress[]?[] _known = new IPAddress[endpoints.Count][];
+    // Both have the same indexes as endpoints. The addresses of a name are replaced as a whole, and never modified.
+    private readonly IPAddress[]?[] _addresses = new IPAddress[endpoints.Count][];
     private readonly string?[] _problems = new string?[endpoints.Count];
 
     /// <inheritdoc/>
@@ -43,21 +43,12 @@ internal sealed class GatewayEndpoints(
     {
         string[] texts = text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
         GatewayEndpoint[] endpoints = [.. texts.Select(GatewayEndpoint.TryParse).OfType<GatewayEndpoint>()];
-        return endpoints.Length == texts.Length && endpoints.Length <= MaxNames ? endpoints : null;
+        bool areAllValid = endpoints.Length == texts.Length;
+        return areAllValid && endpoints.Length <= MaxNames ? endpoints : null;
     }
 
     /// <summary>The names with their addresses or errors, for log messages.</summary>
-    public string Description =>
-        string.Join(
-            ", ",
-            endpoints.Select(
-                (endpoint, index) =>
-                    _problems[index] is { } problem ? $"{endpoint} ({problem})"
-                    : _known[index] is { } addresses && !addresses.Any(address => address.ToString() == endpoint.Host)
-                        ? $"{endpoint} ({string.Join(", ", addresses.Select(static address => address.ToString()))})"
-                    : endpoint.ToString()
-            )
-        );
+    public string Description => string.Join(", ", endpoints.Select(Describe));
 
     /// <inheritdoc/>
     public Task InitializeGatewayListProvider() => Task.CompletedTask;
@@ -66,34 +57,51 @@ internal sealed class GatewayEndpoints(
     public async Task<IList<Uri>> GetGateways()
     {
         await Task.WhenAll(endpoints.Select((endpoint, index) => LookUpAsync(endpoint.Host, index)));
-        return
-        [
-            .. endpoints.SelectMany(
-                (endpoint, index) =>
-                    (_known[index] ?? []).Select(address => new IPEndPoint(address, endpoint.Port).ToGatewayUri())
-            ),
-        ];
+        var gateways = new List<Uri>();
+        foreach ((int index, GatewayEndpoint endpoint) in endpoints.Index())
+        {
+            foreach (IPAddress address in _addresses[index] ?? [])
+            {
+                gateways.Add(new IPEndPoint(address, endpoint.Port).ToGatewayUri());
+            }
+        }
+
+        return gateways;
+    }
+
+    private string Describe(GatewayEndpoint endpoint, int index)
+    {
+        if (_problems[index] is { } problem)
+        {
+            return $"{endpoint} ({problem})";
+        }
+
+        if (_addresses[index] is not { } addresses)
+        {
+            return endpoint.ToString();
+        }
+
+        string[] texts = [.. addresses.Select(static address => address.ToString())];
+        bool hostIsAddress = texts.Contains(endpoint.Host);
+        return hostIsAddress ? endpoint.ToString() : $"{endpoint} ({string.Join(", ", texts)})";
     }
 
     private async Task LookUpAsync(string host, int index)
     {
         if (IPAddress.TryParse(host, out IPAddress? literal))
         {
-            _known[index] = [literal];
+            _addresses[index] = [literal];
             return;
         }
 
         try
         {
             using var timeout = new CancellationTokenSource(LookUpTimeout, time);
-            // IPv4 first, because silos listen on IPv4 addresses.
             IPAddress[] found = await lookUp(host, timeout.Token).WaitAsync(timeout.Token);
-            _known[index] =
-            [
-                .. found
-                    .OrderBy(static address => address.AddressFamily == AddressFamily.InterNetwork ? 0 : 1)
-                    .Take(MaxAddresses),
-            ];
+
+            // IPv4 first, because silos listen on IPv4 addresses.
+            var ordered = found.OrderBy(static address => address.AddressFamily == AddressFamily.InterNetwork ? 0 : 1);
+            _addresses[index] = [.. ordered.Take(MaxAddresses)];
             _problems[index] = found.Length > 0 ? null : "has no address";
         }
         catch (Exception exception)

@@ -10,16 +10,16 @@ internal sealed partial class InvalidationUpstream(
 )
 {
     private ClusterNode? _node;
-    private string? _logged;
+    private string? _lastLoggedNode;
 
     /// <summary>Polls the node. Returns null if that failed; the next call uses another node.</summary>
     public async Task<GatewayInvalidationReply?> PollAsync(GatewayInvalidationRequest request, TimeSpan timeout)
     {
-        bool stays =
-            _node is { IsLeaving: false } before
-            && !before.IsEjected(time.GetTimestamp())
-            && nodes.All.Contains(before);
-        _node = stays ? _node : nodes.Next();
+        if (_node is null || !IsUsable(_node))
+        {
+            _node = nodes.Next();
+        }
+
         if (_node is not { } node)
         {
             return null;
@@ -27,36 +27,39 @@ internal sealed partial class InvalidationUpstream(
 
         try
         {
-            if (
-                await node.Grain.GetGatewayInvalidationsAsync(request).WaitAsync(timeout, time, node.Ended) is { } reply
-            )
+            Task<GatewayInvalidationReply?> poll = node.Grain.GetGatewayInvalidationsAsync(request);
+            GatewayInvalidationReply? reply = await poll.WaitAsync(timeout, time, node.Ended);
+            if (reply is not null)
             {
-                LogOnce(node.Name);
+                LogIfChanged(node.Name);
                 return reply;
             }
         }
         catch (Exception exception)
         {
             nodes.Eject(node, isGone: exception is NodeNotFoundException);
-            LogLost(node.Name, exception.Message);
+            LogPollFailed(node.Name, exception.Message);
         }
 
         _node = null;
         return null;
     }
 
-    private void LogOnce(string node)
+    private bool IsUsable(ClusterNode node) =>
+        !node.IsLeaving && !node.IsEjected(time.GetTimestamp()) && nodes.All.Contains(node);
+
+    private void LogIfChanged(string node)
     {
-        if (node != _logged)
+        if (node != _lastLoggedNode)
         {
-            _logged = node;
-            LogFollowing(node);
+            _lastLoggedNode = node;
+            LogPolling(node);
         }
     }
 
     [LoggerMessage(2041, LogLevel.Information, "Polling {Node} for invalidations.")]
-    private partial void LogFollowing(string node);
+    private partial void LogPolling(string node);
 
     [LoggerMessage(2040, LogLevel.Debug, "Polling {Node} for invalidations failed: {Reason}")]
-    private partial void LogLost(string node, string reason);
+    private partial void LogPollFailed(string node, string reason);
 }

@@ -21,7 +21,7 @@ internal sealed partial class MembershipWatcher(
     public const int MaxPolls = 3;
 
     /// <summary>The time that a node waits for a change before it replies.</summary>
-    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(0.5);
+    public static readonly TimeSpan LongPollWait = TimeSpan.FromSeconds(0.5);
 
     /// <summary>The timeout of a poll, including that wait.</summary>
     public static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
@@ -30,11 +30,12 @@ internal sealed partial class MembershipWatcher(
     public static readonly TimeSpan ProbePause = TimeSpan.FromMilliseconds(250);
 
     private static readonly TimeSpan PauseAfterFailure = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan SilenceBeforeRegistry = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan SilenceBeforeAskingRegistry = TimeSpan.FromSeconds(1);
 
     private readonly HashSet<ClusterNode> _polled = []; // guarded by itself
 
-    /// <summary>Polls until <paramref name="stopping"/>, then throws that it was cancelled.</summary>
+    /// <summary>Polls until <paramref name="stopping"/> is cancelled.</summary>
+    /// <exception cref="OperationCanceledException">The gateway is stopping.</exception>
     public Task RunAsync(IMembersGrain registry, CancellationToken stopping) =>
         Task.WhenAll([
             PollRegistryAsync(registry, stopping),
@@ -49,7 +50,8 @@ internal sealed partial class MembershipWatcher(
         while (true)
         {
             long now = time.GetTimestamp();
-            await Task.WhenAll(nodes.All.Where(node => node.IsEjected(now)).Select(node => ProbeAsync(node, stopping)));
+            IEnumerable<ClusterNode> ejected = nodes.All.Where(node => node.IsEjected(now));
+            await Task.WhenAll(ejected.Select(node => ProbeAsync(node, stopping)));
             await Task.Delay(ProbePause, time, stopping);
         }
     }
@@ -57,32 +59,28 @@ internal sealed partial class MembershipWatcher(
     private async Task ProbeAsync(ClusterNode node, CancellationToken stopping)
     {
         node.AwaitsProbe = true;
-        bool isUsable = await TryUpdateAsync(
-            node.Name,
-            () => node.Grain.WaitForMembersAsync(nodes.Version, TimeSpan.Zero),
-            stopping
-        );
+        bool isUsable = await PollNodeAsync(node, wait: TimeSpan.Zero, stopping);
         node.AwaitsProbe = !isUsable;
     }
 
     // The registry provides the first nodes, and new ones if no known node replies.
     private async Task PollRegistryAsync(IMembersGrain registry, CancellationToken stopping)
     {
-        string? problem = nodes.NotReadyReason; // logged so far
+        string? previousProblem = nodes.NotReadyReason;
         while (true)
         {
-            string? before = problem;
-            problem = nodes.NotReadyReason;
-            if (problem is not null && before is null)
+            string? problem = nodes.NotReadyReason;
+            if (problem is not null && previousProblem is null)
             {
                 LogLost(problem, endpoints());
             }
-            else if (problem is null && before is not null)
+            else if (problem is null && previousProblem is not null)
             {
                 LogFound();
             }
 
-            if (nodes.All.Count == 0 || nodes.Silence > SilenceBeforeRegistry)
+            previousProblem = problem;
+            if (nodes.All.Count == 0 || nodes.TimeSinceUpdate > SilenceBeforeAskingRegistry)
             {
                 await TryUpdateAsync("the registry", registry.GetMembersAsync, stopping);
             }
@@ -96,18 +94,11 @@ internal sealed partial class MembershipWatcher(
         ClusterNode? node = null;
         while (true)
         {
-            // Stay with the same node while it replies.
-            node = Choose(node);
+            node = ChooseNode(node);
             if (node is not null)
             {
-                ClusterNode polled = node;
-                if (
-                    await TryUpdateAsync(
-                        polled.Name,
-                        () => polled.Grain.WaitForMembersAsync(nodes.Version, Timeout),
-                        stopping
-                    )
-                )
+                bool isUsable = await PollNodeAsync(node, LongPollWait, stopping);
+                if (isUsable)
                 {
                     continue;
                 }
@@ -119,23 +110,26 @@ internal sealed partial class MembershipWatcher(
         }
     }
 
-    private ClusterNode? Choose(ClusterNode? before)
+    // Returns the previous node while it is usable. Otherwise returns the best node that no other loop polls.
+    private ClusterNode? ChooseNode(ClusterNode? previous)
     {
         long now = time.GetTimestamp();
         lock (_polled)
         {
-            if (before is { IsLeaving: false } && !before.IsEjected(now) && nodes.All.Contains(before))
+            if (previous is not null)
             {
-                return before;
+                bool isUsable = !previous.IsLeaving && !previous.IsEjected(now) && nodes.All.Contains(previous);
+                if (isUsable)
+                {
+                    return previous;
+                }
+
+                _polled.Remove(previous);
             }
 
-            if (before is not null)
-            {
-                _polled.Remove(before);
-            }
-
-            ClusterNode? next = nodes
-                .All.Where(node => !_polled.Contains(node))
+            // Nodes that are leaving come last. Before them come ejected nodes, by the end of their ejection.
+            IEnumerable<ClusterNode> candidates = nodes.All.Where(node => !_polled.Contains(node));
+            ClusterNode? next = candidates
                 .OrderBy(static node => node.IsLeaving)
                 .ThenBy(node => node.IsEjected(now) ? node.EjectedUntil : 0)
                 .FirstOrDefault();
@@ -148,11 +142,16 @@ internal sealed partial class MembershipWatcher(
         }
     }
 
+    private Task<bool> PollNodeAsync(ClusterNode node, TimeSpan wait, CancellationToken stopping) =>
+        TryUpdateAsync(node.Name, () => node.Grain.WaitForMembersAsync(nodes.Version, wait), stopping);
+
+    // Returns false if the node did not reply, or if it is cut off from the primary.
     private async Task<bool> TryUpdateAsync(string node, Func<Task<MemberList>> read, CancellationToken stopping)
     {
         try
         {
-            return nodes.Update(await read().WaitAsync(ReplyTimeout, time, stopping));
+            MemberList members = await read().WaitAsync(ReplyTimeout, time, stopping);
+            return nodes.Update(members);
         }
         catch (Exception exception) when (!stopping.IsCancellationRequested)
         {

@@ -4,8 +4,9 @@ using Diststore.Core.Model.Health;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// The live nodes of the cluster, used in turn. The list stays if no node replies, because trying a dead node is better
-/// than trying none. If a node dies, the pool ends the calls to it. Thread-safe.
+/// The live nodes of the cluster, used round-robin. A node that fails is <em>ejected</em>: for a while it gets requests
+/// only if no other node is usable. The list stays if no node replies, because trying a dead node is better than trying
+/// none. If a node dies, the pool ends the calls to it. Thread-safe.
 /// </summary>
 internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logger)
 {
@@ -21,12 +22,15 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     /// <summary>The timeout of every call.</summary>
     public static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(5);
 
-    /// <summary>The time for which older lists are ignored. Later, the entire cluster must have restarted.</summary>
+    /// <summary>
+    /// The time after an update in which lists with a lower version are ignored. Later, such a list means that the
+    /// entire cluster has restarted.
+    /// </summary>
     public static readonly TimeSpan OldListTime = TimeSpan.FromSeconds(3);
 
     private static readonly TimeSpan SilenceBeforeNotReady = TimeSpan.FromSeconds(3);
 
-    // Longer than the time between two replies of a node that is polled.
+    // A report that a node reaches the primary counts for this time. A polled node replies more often than that.
     private static readonly TimeSpan PrimaryReachedTime = TimeSpan.FromSeconds(1.5);
 
     private readonly Lock _updating = new();
@@ -36,7 +40,7 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     private long _version; // written under _updating
     private long _updatedAt; // written under _updating
     private long? _primaryReachedAt; // when a node last reported that it reaches the primary; guarded by _updating
-    private uint _next;
+    private uint _roundRobinCounter;
     private long _diedAt; // when a node last died without an orderly stop; 0 if never
 
     /// <summary>All live nodes, ordered by name.</summary>
@@ -46,16 +50,28 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     public long Version => Volatile.Read(ref _version);
 
     /// <summary>The time since the last update.</summary>
-    public TimeSpan Silence => time.GetElapsedTime(Volatile.Read(ref _updatedAt));
+    public TimeSpan TimeSinceUpdate => time.GetElapsedTime(Volatile.Read(ref _updatedAt));
 
     /// <summary>The reason why the gateway cannot serve requests, or null.</summary>
-    public string? NotReadyReason =>
-        _grains is null ? "the gateway has not yet found the cluster"
-        : _nodes.Length == 0 ? "the cluster has not yet named a live node"
-        : Silence > SilenceBeforeNotReady ? "no node of the cluster answers"
-        : null;
+    public string? NotReadyReason
+    {
+        get
+        {
+            if (_grains is null)
+            {
+                return "the gateway has not yet found the cluster";
+            }
 
-    /// <summary>Whether the cluster can acknowledge writes, according to the last update.</summary>
+            if (_nodes.Length == 0)
+            {
+                return "the cluster has not yet named a live node";
+            }
+
+            return TimeSinceUpdate > SilenceBeforeNotReady ? "no node of the cluster answers" : null;
+        }
+    }
+
+    /// <summary>The cluster's ability to acknowledge writes, according to the last update.</summary>
     public Availability Availability => NotReadyReason is { } reason ? Availability.Unreachable(reason) : _availability;
 
     /// <summary>Sets the connection to the cluster.</summary>
@@ -70,7 +86,7 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
             return null;
         }
 
-        uint next = Interlocked.Increment(ref _next);
+        uint next = Interlocked.Increment(ref _roundRobinCounter);
         long now = time.GetTimestamp();
         for (uint i = 0; i < nodes.Length; i++)
         {
@@ -84,49 +100,68 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
         return nodes[next % nodes.Length];
     }
 
-    /// <summary>Returns the node with this name, in the list or not, or null before the gateway is connected.</summary>
-    public ClusterNode? Named(string name) =>
-        _grains is not { } grains
-            ? null
-            : Array.Find(_nodes, node => node.Name == name) ?? new ClusterNode(name, "", grains(name));
+    /// <summary>
+    /// Returns the node with this name, even if the list does not have it. Returns null until the gateway is connected.
+    /// </summary>
+    public ClusterNode? Named(string name)
+    {
+        if (_grains is not { } grains)
+        {
+            return null;
+        }
+
+        ClusterNode? listed = Array.Find(_nodes, node => node.Name == name);
+        return listed ?? new ClusterNode(name, incarnation: "", grains(name));
+    }
 
     /// <summary>Ejects a node that did not reply, or that has stopped.</summary>
-    public void Eject(ClusterNode node, bool isGone = false) =>
-        node.EjectUntil(
-            time.GetTimestamp() + (long)((isGone ? GoneTime : EjectionTime).TotalSeconds * time.TimestampFrequency)
-        );
+    public void Eject(ClusterNode node, bool isGone = false)
+    {
+        TimeSpan duration = isGone ? GoneTime : EjectionTime;
+        long ticks = (long)(duration.TotalSeconds * time.TimestampFrequency);
+        node.EjectUntil(time.GetTimestamp() + ticks);
+    }
 
     /// <summary>
     /// Handles the loss of a connection to some silo. Calls that may have been routed through it end as soon as a node
-    /// is declared dead. If that happened within <see cref="CallTimeout"/> before, they end now, because a stalled silo
-    /// can lose its connection later.
+    /// is declared dead. A stalled silo can be declared dead before it loses its connection. So if a node has died
+    /// within the last <see cref="CallTimeout"/>, these calls end now.
     /// </summary>
     public void OnConnectionLost()
     {
         ClusterNode[] nodes = _nodes;
         Array.ForEach(nodes, static node => node.OnConnectionLost());
-        if (Interlocked.Read(ref _diedAt) is not 0 and var died && time.GetElapsedTime(died) < CallTimeout)
+        long diedAt = Interlocked.Read(ref _diedAt);
+        if (diedAt != 0 && time.GetElapsedTime(diedAt) < CallTimeout)
         {
-            Array.ForEach(nodes, static node => node.EndEarlier());
+            Array.ForEach(nodes, static node => node.EndEarlierCalls());
         }
     }
 
     /// <summary>
     /// Updates the pool with a list from a node or from the registry. Returns false if that node has lost the primary
-    /// while another one reaches it. Its clients would only wait there.
+    /// while another one reaches it. Requests should avoid such a node, because they would only wait there.
     /// </summary>
     public bool Update(MemberList list)
     {
         lock (_updating)
         {
             long now = time.GetTimestamp();
-            bool isCutOff =
-                list.Availability is { HasLostPrimary: true }
-                && _primaryReachedAt is { } reachedAt
-                && time.GetElapsedTime(reachedAt, now) < PrimaryReachedTime;
-            if (isCutOff || _grains is not { } grains || (list.Version < _version && Silence < OldListTime))
+            bool hasLostPrimary = list.Availability is { HasLostPrimary: true };
+            if (hasLostPrimary && WasPrimaryReachedRecently(now))
             {
-                return !isCutOff;
+                return false;
+            }
+
+            if (_grains is not { } grains)
+            {
+                return true;
+            }
+
+            bool isOutdated = list.Version < _version && TimeSinceUpdate < OldListTime;
+            if (isOutdated)
+            {
+                return true;
             }
 
             Volatile.Write(ref _version, list.Version);
@@ -139,24 +174,29 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
 
             if (list.Members.Length > 0)
             {
-                Replace(list.Members, grains);
+                ReplaceNodes(list.Members, grains);
             }
 
             return true;
         }
     }
 
-    private void Replace(Member[] members, Func<string, INodeGrain> grains)
+    private bool WasPrimaryReachedRecently(long now) =>
+        _primaryReachedAt is { } reachedAt && time.GetElapsedTime(reachedAt, now) < PrimaryReachedTime;
+
+    private void ReplaceNodes(Member[] members, Func<string, INodeGrain> grains)
     {
         ClusterNode[] before = _nodes;
         var after = new List<ClusterNode>();
         foreach (Member member in members.OrderBy(static member => member.Name, StringComparer.Ordinal))
         {
-            ClusterNode node = Array.Find(before, node =>
-                node.Name == member.Name && node.Incarnation == member.Incarnation
-            ) ?? new ClusterNode(member.Name, member.Incarnation, grains(member.Name));
+            ClusterNode? node = Array.Find(before, IsSameIncarnation);
+            node ??= new ClusterNode(member.Name, member.Incarnation, grains(member.Name));
             node.IsLeaving = member.IsLeaving;
             after.Add(node);
+
+            bool IsSameIncarnation(ClusterNode known) =>
+                known.Name == member.Name && known.Incarnation == member.Incarnation;
         }
 
         if (after.SequenceEqual(before))
@@ -167,14 +207,15 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
         _nodes = [.. after];
         LogNodes(string.Join(", ", after.Select(static node => node.Name)));
         ClusterNode[] gone = [.. before.Except(after)];
-        Array.ForEach(gone, static node => node.End());
+        Array.ForEach(gone, static node => node.EndAllCalls());
 
-        // A node that stopped in order has completed and routed all its calls.
-        if (gone.Any(static node => !node.IsLeaving))
+        // A node that died may have lost calls that it routed to other nodes. After an orderly stop, none are lost.
+        bool hasAnyDied = gone.Any(static node => !node.IsLeaving);
+        if (hasAnyDied)
         {
             // Set this first, so that either this method or OnConnectionLost ends the calls.
             Interlocked.Exchange(ref _diedAt, time.GetTimestamp());
-            after.ForEach(static node => node.EndEarlier());
+            after.ForEach(static node => node.EndEarlierCalls());
         }
     }
 

@@ -18,19 +18,23 @@ internal sealed partial class OpenGatewayCheck(
     /// <summary>Returns the problem of a gateway that is more open than its nodes, or null.</summary>
     public static string? FindProblem(GatewaySettings settings, ClusterStatus status)
     {
-        string[] closed = [.. status.Nodes.Where(static node => node.RequiresToken).Select(static node => node.Name)];
-        return settings.HasTokens || closed.Length == 0
-            ? null
-            : $"it requires no token, but these nodes do: {string.Join(", ", closed)}";
+        string[] names = [.. status.Nodes.Where(static node => node.RequiresToken).Select(static node => node.Name)];
+        if (settings.HasTokens || names.Length == 0)
+        {
+            return null;
+        }
+
+        return $"it requires no token, but these nodes do: {string.Join(", ", names)}";
     }
 
     /// <inheritdoc/>
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        ClusterStatus status;
-        while ((status = await store.GetStatusAsync(stoppingToken)).Nodes.Length == 0)
+        ClusterStatus status = await store.GetStatusAsync(stoppingToken);
+        while (status.Nodes.Length == 0)
         {
             await Task.Delay(RetryPeriod, time, stoppingToken);
+            status = await store.GetStatusAsync(stoppingToken);
         }
 
         if (FindProblem(settings, status) is { } problem)
@@ -42,7 +46,8 @@ internal sealed partial class OpenGatewayCheck(
     [LoggerMessage(
         2050,
         LogLevel.Warning,
-        "Every client of this gateway can read and change everything: {Problem}. Set Diststore:Security:TokensFile as on the nodes."
+        "Every client of this gateway can read and change everything: {Problem}. "
+            + "Set Diststore:Security:TokensFile as on the nodes."
     )]
     private partial void LogOpen(string problem);
 }

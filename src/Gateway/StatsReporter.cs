@@ -2,9 +2,9 @@ using Diststore.Core.Model.Monitoring;
 
 namespace Diststore.Gateway;
 
-/// <summary>Reports the activity of this gateway to the nodes in turn. Every node can then show it.</summary>
+/// <summary>Reports this gateway's statistics to the nodes, round-robin. Every node can then show them.</summary>
 internal sealed partial class StatsReporter(
-    IRequestStats activity,
+    IRequestStats stats,
     NodePool nodes,
     TimeProvider time,
     ILogger<StatsReporter> logger
@@ -15,7 +15,8 @@ internal sealed partial class StatsReporter(
 
     private readonly Guid _id = Guid.NewGuid();
 
-    /// <summary>Reports until <paramref name="stopping"/>, then throws that it was cancelled.</summary>
+    /// <summary>Reports until <paramref name="stopping"/> is cancelled.</summary>
+    /// <exception cref="OperationCanceledException">The gateway is stopping.</exception>
     public async Task RunAsync(CancellationToken stopping)
     {
         while (true)
@@ -29,20 +30,20 @@ internal sealed partial class StatsReporter(
         }
     }
 
-    // The next report replaces a lost one.
+    // A failed report is not repeated, because the next one replaces it.
     private async Task ReportAsync(ClusterNode node, CancellationToken stopping)
     {
         try
         {
-            ProcessStats report = activity.Read(withKeys: true);
+            ProcessStats report = stats.Read(withKeys: true);
             await node.Grain.ReportStatsAsync(_id, report).WaitAsync(ReplyTimeout, time, stopping);
         }
         catch (Exception exception) when (!stopping.IsCancellationRequested)
         {
-            LogLost(node.Name, exception.Message);
+            LogReportFailed(node.Name, exception.Message);
         }
     }
 
-    [LoggerMessage(2045, LogLevel.Debug, "A report of this gateway's activity to {Node} failed: {Reason}")]
-    private partial void LogLost(string node, string reason);
+    [LoggerMessage(2045, LogLevel.Debug, "A report of this gateway's statistics to {Node} failed: {Reason}")]
+    private partial void LogReportFailed(string node, string reason);
 }

@@ -15,5 +15,5 @@ internal sealed record VerifiedBackup(string Cluster, long Entries, long Bytes, 
 /// <summary>The output of <c>--voters</c>.</summary>
 internal sealed record VoterList(IEnumerable<ListedVoter> Voters);
 
-/// <summary>A voter in that output.</summary>
+/// <summary>One voter in the output of <c>--voters</c>.</summary>
 internal sealed record ListedVoter(string Address, string Role, bool Answers, Guid? Id);

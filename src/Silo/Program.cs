@@ -9,6 +9,7 @@ using Diststore.Silo.Hosting;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Settings;
 
+// diststored: runs the nodes of this process, or one offline operation such as a restore.
 var command = new SiloCommand();
 ParseResult arguments = command.ParseArguments(args);
 if (arguments.Action is not (null or ParseErrorAction))
@@ -26,37 +27,16 @@ try
     if (arguments.GetValue(command.Where))
     {
         Console.WriteLine(options.Nodes[0].NameAndUrl);
-        return 0;
     }
-
-    if (options.Offline is { } backup)
+    else if (options.Offline is { } request)
     {
-        // Let a signal end the process at once. A partly restored directory does not count as a store.
-        signals.Dispose();
-        Console.WriteLine(await OfflineOperations.RunAsync(backup, options.Nodes[0]));
-        return 0;
+        await RunOfflineAsync(request, options.Nodes[0], signals);
     }
-
-    foreach (SiloSettings node in options.Nodes)
+    else
     {
-        PortCheck.Run(node);
+        await RunNodesAsync(options, signals.Stop);
     }
 
-    // Several nodes in one process are for trying Diststore. Their log would hide the lines to try.
-    LogLevel level = options.Nodes.Count > 1 ? LogLevel.Warning : LogLevel.Information;
-    using var log = new ConsoleLog(options.Configuration, level);
-    using var logs = new NodeLogs(options, log);
-    await using Clustering clustering = await Clustering.OpenAsync(
-        options.Nodes[0],
-        logs[0].Loggers,
-        logs[0].Events.Recorder
-    );
-    await using var nodes = new NodeGroup(options, logs, clustering, log);
-    Task report = ServiceReport.RunAsync(() => nodes.State, nodes.IsAliveAsync, TimeProvider.System, signals.Stop);
-    await nodes.StartAsync(signals.Stop);
-    log.PrintBanner(StartupBanner.Text(options));
-    await nodes.RunAsync(signals.Stop);
-    await report;
     return 0;
 }
 catch (Exception exception) when (exception is ConfigurationException or JoinRefusedException)
@@ -67,4 +47,34 @@ catch (Exception exception) when (exception is ConfigurationException or JoinRef
 catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
 {
     return 0;
+}
+
+static async Task RunOfflineAsync(OfflineRequest request, SiloSettings settings, StopSignals signals)
+{
+    // Let a signal end the process at once. That is safe, because a partly restored directory is not a valid store.
+    signals.Dispose();
+    Console.WriteLine(await OfflineOperations.RunAsync(request, settings));
+}
+
+static async Task RunNodesAsync(StartupOptions options, CancellationToken stop)
+{
+    foreach (SiloSettings node in options.Nodes)
+    {
+        PortCheck.Run(node);
+    }
+
+    using var console = new ConsoleLog(options.Configuration, options.DefaultLogLevel);
+    using var logs = new NodeLogs(options, console);
+    await using Clustering clustering = await Clustering.OpenAsync(
+        options.Nodes[0],
+        logs.Process.Loggers,
+        logs.Process.Events.Recorder
+    );
+    await using var nodes = new NodeGroup(options, logs, clustering, console);
+    Task reporting = ServiceReport.RunAsync(() => nodes.State, nodes.IsAliveAsync, TimeProvider.System, stop);
+
+    await nodes.StartAsync(stop);
+    console.PrintBanner(StartupBanner.Text(options));
+    await nodes.RunAsync(stop);
+    await reporting;
 }

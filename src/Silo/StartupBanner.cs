@@ -11,7 +11,7 @@ internal static class StartupBanner
     {
         IReadOnlyList<SiloSettings> nodes = options.Nodes;
         SiloSettings first = nodes[0];
-        int width = nodes.Max(static node => node.Node.Name.Length);
+        int nameWidth = nodes.Max(static node => node.Node.Name.Length);
         var text = new StringBuilder();
         foreach (string warning in new[] { options.Warning, first.OpenPortsWarning }.OfType<string>())
         {
@@ -22,26 +22,42 @@ internal static class StartupBanner
         text.AppendLine($"Diststore {ProductVersion.Text}: {count} of cluster '{first.Cluster.Id}'");
         foreach (SiloSettings node in nodes)
         {
-            text.Append($"  {node.Node.Name.PadRight(width)}  {node.Url}  silo {node.Address}:{node.Silo.Port}");
+            text.Append($"  {node.Node.Name.PadRight(nameWidth)}  {node.Url}  silo {node.Address}:{node.Silo.Port}");
             text.Append(node.RedisPortsText);
             text.AppendLine($"  for gateways {node.Address}:{node.Silo.GatewayPort}  data {node.DataPath}");
         }
 
-        string curl =
-            $"curl{(first.Http.Enabled ? "" : " --cacert \"$CA_FILE\"")}{(first.HasTokens ? " -H \"Authorization: Bearer $TOKEN\"" : "")}";
-        text.AppendLine("Try:");
-        text.AppendLine($"  {curl} -d key=hello -d value=world {first.Url}/");
-        text.AppendLine($"  {curl} {nodes[nodes.Count > 1 ? 1 : 0].Url}/get/hello");
-        text.AppendLine($"  {curl} {nodes[^1].Url}/v1/cluster");
-        if (first.Redis.Port != 0)
-        {
-            string access =
-                $"{(first.Http.Enabled ? "" : " --tls --cacert \"$CA_FILE\"")}{(first.HasTokens ? " -a \"$TOKEN\"" : "")}";
-            text.AppendLine($"  redis-cli{access} -h {first.RedisAddress} -p {first.Redis.Port} get hello");
-        }
-
+        AppendExamples(text, nodes);
         text.AppendLine($"Open {first.Url}/ in a browser to see the cluster.");
         text.Append("Ctrl-C stops.");
         return text.ToString();
+    }
+
+    private static void AppendExamples(StringBuilder text, IReadOnlyList<SiloSettings> nodes)
+    {
+        SiloSettings first = nodes[0];
+        string curl = "curl";
+        string redisCli = "redis-cli";
+        if (!first.Http.Enabled)
+        {
+            curl += " --cacert \"$CA_FILE\"";
+            redisCli += " --tls --cacert \"$CA_FILE\"";
+        }
+
+        if (first.HasTokens)
+        {
+            curl += " -H \"Authorization: Bearer $TOKEN\"";
+            redisCli += " -a \"$TOKEN\"";
+        }
+
+        SiloSettings reader = nodes.Count > 1 ? nodes[1] : first;
+        text.AppendLine("Try:");
+        text.AppendLine($"  {curl} -d key=hello -d value=world {first.Url}/");
+        text.AppendLine($"  {curl} {reader.Url}/get/hello");
+        text.AppendLine($"  {curl} {nodes[^1].Url}/v1/cluster");
+        if (first.Redis.Port != 0)
+        {
+            text.AppendLine($"  {redisCli} -h {first.RedisAddress} -p {first.Redis.Port} get hello");
+        }
     }
 }

@@ -27,7 +27,7 @@ public sealed class DamageTests
 
         learner.Start();
         await learner.WaitUntilReadyAsync();
-        await alone.WaitForLogAsync("keeps its damaged store");
+        await alone.WaitForLogAsync("quarantines its damaged store");
         await learner.WaitForLogAsync("Full, from");
         await alone.WaitForLogAsync("is repaired without");
         Assert.NotEmpty(
@@ -109,7 +109,7 @@ public sealed class DamageTests
 
                 // A listing reads no values, so it may miss the damage. The change feed reads all values.
                 await ReadChangesAsync(other, cluster);
-                return damaged.HasLogged("keeps its damaged store")
+                return damaged.HasLogged("quarantines its damaged store")
                     ? null
                     : $"it has not found the damage: {page.Status}";
             },
@@ -186,7 +186,7 @@ public sealed class DamageTests
             cluster.Tails
         );
         Assert.True(damaged.IsRunning, damaged.Tail);
-        await damaged.WaitForLogAsync("keeps its damaged store");
+        await damaged.WaitForLogAsync("quarantines its damaged store");
         await damaged.WaitForLogAsync("Full, from");
     }
 }

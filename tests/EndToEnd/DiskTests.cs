@@ -35,7 +35,7 @@ public sealed class DiskTests
                     );
                 }
 
-                return damaged.HasLogged("keeps its damaged store") ? null : "it has not found the damage";
+                return damaged.HasLogged("quarantines its damaged store") ? null : "it has not found the damage";
             },
             Deadline,
             cluster.Tails
@@ -73,7 +73,7 @@ public sealed class DiskTests
                 Answer answer = await silo.Http.FetchAsync($"/v1/kv/{key}");
                 Assert.True(answer.Status is 200 or 503, $"{key}: {answer}");
                 Assert.True(answer.Status != 200 || answer.Text == Damage.ValueOf(key), $"{key}: {answer}");
-                return process.Output.Contains("keeps its damaged store", StringComparison.Ordinal)
+                return process.Output.Contains("quarantines its damaged store", StringComparison.Ordinal)
                     ? null
                     : "it has not found the damage";
             },

@@ -19,7 +19,7 @@ internal sealed record GatewaySettings : CommonSettings
     public IReadOnlyList<GatewayEndpoint> Gateways =>
         GatewayEndpoints.TryParse(Cluster.Join?.ToString() ?? "127.0.0.1") ?? [];
 
-    /// <summary>How the gateway identifies itself to the silos; <see langword="null"/> without a key.</summary>
+    /// <summary>The identity that the gateway proves to the silos; <see langword="null"/> without a key.</summary>
     public PeerIdentity? Identity => Security.ClusterKey is { } key ? ClusterKey.TryParseGateway(key, Node.Name) : null;
 
     /// <summary>Reads the settings from a configuration.</summary>
@@ -31,7 +31,7 @@ internal sealed record GatewaySettings : CommonSettings
         if (settings.Security.ClusterKey is { } key && !ClusterKey.IsGatewayKey(key))
         {
             settings.Warnings.Add(
-                "this gateway has the cluster key, which opens every port. " + $"Give it {ClusterKey.GatewayFormat}."
+                $"this gateway has the cluster key, which opens every port. Give it {ClusterKey.GatewayFormat}."
             );
         }
 

@@ -29,22 +29,29 @@ internal sealed class DuplicateNodeCheck(
     private static readonly TimeSpan SilenceTimeout = TimeSpan.FromSeconds(5);
 
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan Period = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan WatchPeriod = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(250);
 
     /// <summary>Returns when this node may take part.</summary>
     /// <exception cref="JoinRefusedException">Another node has its name or its store.</exception>
     public async Task RunAsync(CancellationToken stopping)
     {
-        long began = time.GetTimestamp();
-        while (await FindOtherAsync(time.GetElapsedTime(began) > SilenceTimeout) is { } problem)
+        long startedAt = time.GetTimestamp();
+        while (true)
         {
-            if (problem.IsCertain || time.GetElapsedTime(began) > Timeout)
+            bool ignoresSilentNodes = time.GetElapsedTime(startedAt) > SilenceTimeout;
+            Problem? problem = await FindDuplicateAsync(ignoresSilentNodes);
+            if (problem is null)
+            {
+                return;
+            }
+
+            if (problem.IsCertain || time.GetElapsedTime(startedAt) > Timeout)
             {
                 throw new JoinRefusedException(problem.Message);
             }
 
-            await Task.Delay(Pause, time, stopping);
+            await Task.Delay(RetryPause, time, stopping);
         }
     }
 
@@ -56,21 +63,15 @@ internal sealed class DuplicateNodeCheck(
     {
         try
         {
-            using var timer = new PeriodicTimer(Period, time);
+            using var timer = new PeriodicTimer(WatchPeriod, time);
             while (await timer.WaitForNextTickAsync(stopping))
             {
-                foreach (
-                    SiloAddress namesake in members.Current.DuplicateSilos.Where(other =>
-                        MemberSet.HasPrecedenceOver(other, local.SiloAddress)
-                    )
-                )
+                foreach (SiloAddress duplicate in members.Current.DuplicateSilos.Where(HasPrecedence))
                 {
-                    if (
-                        await PingAsync(MemberSet.KeyOf(namesake)) is { IsLeaving: false } reply
-                        && reply.Id.IncarnationId != node.Id.IncarnationId
-                    )
+                    PingReply? reply = await PingAsync(MemberSet.KeyOf(duplicate));
+                    if (reply is { IsLeaving: false } && reply.Id.IncarnationId != node.Id.IncarnationId)
                     {
-                        return NameTaken(namesake);
+                        return NameTakenMessage(duplicate);
                     }
                 }
             }
@@ -83,47 +84,64 @@ internal sealed class DuplicateNodeCheck(
         return null;
     }
 
-    // A running node always wins. Of two nodes that are starting, the one that joined first wins.
-    private async Task<Problem?> FindOtherAsync(bool ignoresSilence)
+    private async Task<Problem?> FindDuplicateAsync(bool ignoresSilentNodes)
     {
         MemberSet current = members.Current;
-        Problem? silent = null;
-        foreach (SiloAddress namesake in current.DuplicateSilos)
+        Problem? nameProblem = null;
+        foreach (SiloAddress duplicate in current.DuplicateSilos)
         {
-            PingReply? reply = await PingAsync(MemberSet.KeyOf(namesake));
-            if (reply is not { IsStarting: true } || MemberSet.HasPrecedenceOver(namesake, local.SiloAddress))
+            // A running node always keeps its name. Of two nodes that are starting, the one that joined first keeps it.
+            PingReply? reply = await PingAsync(MemberSet.KeyOf(duplicate));
+            if (reply is { IsStarting: true } && !HasPrecedence(duplicate))
             {
-                // Without a reply, the other node may be dead and not yet declared so.
-                silent = new Problem(NameTaken(namesake), IsCertain: reply is { IsLeaving: false });
-                if (silent.IsCertain)
-                {
-                    return silent;
-                }
+                continue;
+            }
+
+            // Without a reply, the other node may be dead and not yet declared so.
+            bool isRunning = reply is { IsLeaving: false };
+            nameProblem = new Problem(NameTakenMessage(duplicate), IsCertain: isRunning);
+            if (isRunning)
+            {
+                return nameProblem;
             }
         }
 
         string[] others = [.. current.Names.Where(name => name != node.Name)];
         PingReply?[] replies = await Task.WhenAll(others.Select(PingAsync));
-        PingReply? twin = replies.OfType<PingReply>().FirstOrDefault(reply => reply.Id.StoreId == node.Id.StoreId);
-        if (silent is null && !ignoresSilence && Array.IndexOf(replies, null) is >= 0 and var first)
+        PingReply? sameStore = replies.OfType<PingReply>().FirstOrDefault(reply => reply.Id.StoreId == node.Id.StoreId);
+        if (sameStore is not null)
         {
-            silent = new Problem(
-                $"{others[first]} does not reply, and may use the data in {settings.DataPath} too.",
-                IsCertain: false
+            string owner = sameStore.Id.Name;
+            return new Problem(
+                $"The data in {settings.DataPath} belongs to {owner}, which runs at {current.EndpointOf(owner)}. "
+                    + "Two nodes cannot use copies of one data directory. "
+                    + "Set Diststore:Data:Path to another directory.",
+                IsCertain: !sameStore.IsLeaving
             );
         }
 
-        return twin is null
-            ? silent
-            : new Problem(
-                $"The data in {settings.DataPath} belongs to {twin.Id.Name}, which runs at {current.EndpointOf(twin.Id.Name)}. Two nodes cannot use "
-                    + "copies of one data directory. Set Diststore:Data:Path to another directory.",
-                IsCertain: !twin.IsLeaving
-            );
+        if (nameProblem is not null)
+        {
+            return nameProblem;
+        }
+
+        int firstSilent = Array.IndexOf(replies, null);
+        if (firstSilent < 0 || ignoresSilentNodes)
+        {
+            return null;
+        }
+
+        return new Problem(
+            $"{others[firstSilent]} does not reply, and may use the data in {settings.DataPath} too.",
+            IsCertain: false
+        );
     }
 
-    private string NameTaken(SiloAddress namesake) =>
-        $"Another node named {node.Name} runs at {namesake.Endpoint}. Stop it, or set Diststore:Node:Name to another name.";
+    private bool HasPrecedence(SiloAddress other) => MemberSet.HasPrecedenceOver(other, local.SiloAddress);
+
+    private string NameTakenMessage(SiloAddress duplicate) =>
+        $"Another node named {node.Name} runs at {duplicate.Endpoint}. "
+        + "Stop it, or set Diststore:Node:Name to another name.";
 
     private async Task<PingReply?> PingAsync(string key)
     {

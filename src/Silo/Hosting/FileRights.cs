@@ -5,14 +5,14 @@ namespace Diststore.Silo.Hosting;
 /// <summary>Permissions of the files that the process creates.</summary>
 internal static class FileRights
 {
-    private const int Others = 0b000_111_111;
+    private const int GroupAndOthers = 0b000_111_111;
 
     /// <summary>Makes new files accessible to their owner only. Does nothing on Windows.</summary>
     public static void RestrictNewFilesToOwner()
     {
         if (!OperatingSystem.IsWindows())
         {
-            _ = SetMask(Others);
+            _ = SetMask(GroupAndOthers);
         }
     }
 

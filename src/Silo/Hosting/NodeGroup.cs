@@ -26,18 +26,18 @@ internal sealed class NodeGroup : IAsyncDisposable
             foreach ((int number, SiloSettings settings) in options.Nodes.Index())
             {
                 (ILoggerFactory loggers, EventLog events) = logs[number];
-                nodes.Add(
-                    new NodeSupervisor(
-                        settings,
-                        OpenStore(settings, time, loggers, events),
-                        events,
-                        clustering,
-                        options.Configuration,
-                        console,
-                        loggers.CreateLogger<NodeSupervisor>(),
-                        time
-                    )
+                NodeStore store = OpenStore(settings, time, loggers, events);
+                var supervisor = new NodeSupervisor(
+                    settings,
+                    store,
+                    events,
+                    clustering,
+                    options.Configuration,
+                    console,
+                    loggers.CreateLogger<NodeSupervisor>(),
+                    time
                 );
+                nodes.Add(supervisor);
             }
         }
         catch (ConfigurationException)
@@ -56,7 +56,10 @@ internal sealed class NodeGroup : IAsyncDisposable
             _nodes.Select(static node => node.NotWritableReason).FirstOrDefault(static reason => reason is not null)
         );
 
-    /// <summary>Waits until every node has run a task. Returns whether none has failed for good. Thread-safe.</summary>
+    /// <summary>
+    /// Waits until the scheduler of every node has run a task. Returns false if a node has failed permanently.
+    /// Thread-safe.
+    /// </summary>
     public async Task<bool> IsAliveAsync()
     {
         await Task.WhenAll(_nodes.Select(static node => node.PingAsync()));
@@ -64,7 +67,8 @@ internal sealed class NodeGroup : IAsyncDisposable
     }
 
     /// <summary>
-    /// Starts the nodes one after the other. Silos that join at the same time would wait for seconds.
+    /// Starts the nodes one after the other. If their silos joined at the same time, the start would take seconds
+    /// longer.
     /// </summary>
     public async Task StartAsync(CancellationToken stop)
     {
@@ -75,13 +79,13 @@ internal sealed class NodeGroup : IAsyncDisposable
     }
 
     /// <summary>
-    /// Runs until <paramref name="stop"/>, or until a node fails for good, then stops the nodes one by one.
+    /// Runs until <paramref name="stop"/> is cancelled or a node fails permanently. Then stops the nodes one by one.
     /// </summary>
     public async Task RunAsync(CancellationToken stop)
     {
         using var end = CancellationTokenSource.CreateLinkedTokenSource(stop);
         Task[] watches = [.. _nodes.Select(node => node.WatchAsync(end.Token))];
-        Task first = await Task.WhenAny(watches);
+        Task firstEnded = await Task.WhenAny(watches);
         _hasGivenUp = !stop.IsCancellationRequested;
         await end.CancelAsync();
         await Task.WhenAll(watches).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -90,7 +94,7 @@ internal sealed class NodeGroup : IAsyncDisposable
             await node.StopAsync();
         }
 
-        await first;
+        await firstEnded; // throws if that node has failed
     }
 
     private static NodeStore OpenStore(

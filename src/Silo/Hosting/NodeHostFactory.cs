@@ -26,7 +26,7 @@ internal static class NodeHostFactory
     public static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(30);
 
     // Gateways also route calls for other nodes through this silo. When it stops, responses in flight have this time to
-    // arrive. Otherwise the outcome of a write would be unknown. Longer than the default of Masters:ReplyTimeout.
+    // arrive. Otherwise the outcome of a write would be unknown. It exceeds the default of Masters:ReplyTimeout.
     private static readonly TimeSpan GatewayDrainTime = TimeSpan.FromSeconds(2);
 
     /// <summary>
@@ -55,7 +55,7 @@ internal static class NodeHostFactory
         WebApplication app = builder.Build();
         try
         {
-            // Must happen before anything reads the silo's address.
+            // This must happen before anything reads the silo's address, because the first read fixes its generation.
             var membership = app.Services.GetRequiredService<IMembershipTable>();
             await app.Services.GetRequiredService<LocalSilo>().ObserveFormerIncarnationsAsync(membership);
         }
@@ -115,8 +115,10 @@ internal static class NodeHostFactory
     {
         silo.Configure<SiloOptions>(options => options.SiloName = settings.Node.Name);
         silo.Configure<ClusterOptions>(options =>
-            (options.ClusterId, options.ServiceId) = (settings.Cluster.Id, settings.Cluster.Id)
-        );
+        {
+            options.ClusterId = settings.Cluster.Id;
+            options.ServiceId = settings.Cluster.Id;
+        });
         silo.ConfigureEndpoints(settings.Address, settings.Silo.Port, settings.Silo.GatewayPort);
         clustering.Configure(silo);
         if (settings.Cluster.Join.Count > 0)
@@ -126,11 +128,10 @@ internal static class NodeHostFactory
             );
         }
 
-        PeerIdentity? identity = settings.HasClusterKey
-            ? ClusterKey.IdentityOf(settings.ClusterKeys[0], PeerRole.Node, settings.Node.Name)
-            : null;
-        if (identity is not null)
+        PeerIdentity? identity = null;
+        if (settings.HasClusterKey)
         {
+            identity = ClusterKey.IdentityOf(settings.ClusterKeys[0], PeerRole.Node, settings.Node.Name);
             GuardPorts(silo.Services, settings, identity);
         }
 
@@ -145,23 +146,10 @@ internal static class NodeHostFactory
             silo.AddRequestTracing();
         }
 
-        silo.Services.Replace(
-            ServiceDescriptor.Singleton<ITransport>(services => new MasterTransport(
-                services,
-                identity,
-                services.GetRequiredService<HostedNodeSettings>().Node.ReplyTimeout
-            ))
-        );
-        silo.Services.AddOptions<SiloConnectionOptions>()
-            .Configure<IServiceProvider>(
-                (connections, services) =>
-                    connections.ConfigureSiloInboundConnection(connection =>
-                        MasterTransport.Accept(connection, services)
-                    )
-            );
+        AddMasterTransport(silo.Services, identity);
         InlineSockets.AddTo(silo.Services);
         silo.Services.AddSingleton(store);
-        silo.Services.AddSingleton<NodeFailureHandler>(exception => fault.OnFatalException(null, null, exception));
+        silo.Services.AddSingleton<NodeFailureHandler>(fault.Report);
         silo.Services.Replace(ServiceDescriptor.Singleton<IFatalErrorHandler>(fault));
         silo.Services.AddSingleton<OperatorCheck>(static provider => provider.IsAdmin);
         silo.Services.AddSingleton<LocalSilo>();
@@ -171,25 +159,38 @@ internal static class NodeHostFactory
         silo.Services.AddHostedService<MembershipTableRepair>();
     }
 
+    private static void AddMasterTransport(IServiceCollection services, PeerIdentity? identity)
+    {
+        services.Replace(ServiceDescriptor.Singleton<ITransport>(CreateTransport));
+        services.AddOptions<SiloConnectionOptions>().Configure<IServiceProvider>(AcceptMasters);
+
+        MasterTransport CreateTransport(IServiceProvider provider)
+        {
+            TimeSpan replyTimeout = provider.GetRequiredService<HostedNodeSettings>().Node.ReplyTimeout;
+            return new MasterTransport(provider, identity, replyTimeout);
+        }
+
+        static void AcceptMasters(SiloConnectionOptions connections, IServiceProvider provider) =>
+            connections.ConfigureSiloInboundConnection(connection => MasterTransport.Accept(connection, provider));
+    }
+
     private static void GuardPorts(IServiceCollection services, SiloSettings settings, PeerIdentity identity)
     {
         settings.AddConnectionGuard(services);
-        services
-            .AddOptions<SiloConnectionOptions>()
-            .Configure<ConnectionGuard>(
-                (connections, guard) =>
-                {
-                    connections.ConfigureSiloInboundConnection(connection =>
-                        guard.Accept(connection, ClusterPort.Silo, settings.ClusterKeys)
-                    );
-                    connections.ConfigureSiloOutboundConnection(connection =>
-                        guard.Connect(connection, ClusterPort.Silo, identity)
-                    );
-                    connections.ConfigureGatewayInboundConnection(connection =>
-                        guard.Accept(connection, ClusterPort.Gateway, settings.ClusterKeys)
-                    );
-                }
+        services.AddOptions<SiloConnectionOptions>().Configure<ConnectionGuard>(RequireHandshake);
+
+        void RequireHandshake(SiloConnectionOptions connections, ConnectionGuard guard)
+        {
+            connections.ConfigureSiloInboundConnection(connection =>
+                guard.Accept(connection, ClusterPort.Silo, settings.ClusterKeys)
             );
+            connections.ConfigureSiloOutboundConnection(connection =>
+                guard.Connect(connection, ClusterPort.Silo, identity)
+            );
+            connections.ConfigureGatewayInboundConnection(connection =>
+                guard.Accept(connection, ClusterPort.Gateway, settings.ClusterKeys)
+            );
+        }
     }
 
     private static void AddNode(IServiceCollection services, SiloSettings settings)
@@ -211,7 +212,7 @@ internal static class NodeHostFactory
         builder.Services.AddDiststoreHttp(settings.ApplyTo);
     }
 
-    // Its start is the last step before Kestrel needs the port.
+    // Stops the outage server, so that Kestrel can bind the port. It is the last service that starts before Kestrel.
     private sealed class PortHandover(OutageServer outage) : IHostedService
     {
         public Task StartAsync(CancellationToken cancellationToken) => outage.StopAsync();
@@ -220,8 +221,8 @@ internal static class NodeHostFactory
     }
 
     /// <summary>
-    /// The meters of an outage, which has no <c>/metrics</c>. With the names of the node's meters, their end would also
-    /// end the export of the node's metrics.
+    /// Gives the outage server, which has no <c>/metrics</c>, a meter that is not exported. If it used the names of the
+    /// node's meters, disposing them would also end the export of the node's metrics.
     /// </summary>
     private sealed class UnreadMeters : IMeterFactory
     {

@@ -8,10 +8,13 @@ namespace Diststore.Silo.Hosting;
 /// <summary>The log of a node, and the events that it records.</summary>
 internal sealed record NodeLog(ILoggerFactory Loggers, EventLog Events);
 
-/// <summary>The logs of all nodes of the process. The first one is also that of the process.</summary>
+/// <summary>The logs of all nodes of the process.</summary>
 internal sealed class NodeLogs(StartupOptions options, ConsoleLog console) : IDisposable
 {
     private readonly NodeLog[] _logs = [.. options.Nodes.Select(node => Create(node.Node.Name, console))];
+
+    /// <summary>The log for everything that the nodes share. It is the log of the first node.</summary>
+    public NodeLog Process => _logs[0];
 
     public NodeLog this[int node] => _logs[node];
 
@@ -20,6 +23,7 @@ internal sealed class NodeLogs(StartupOptions options, ConsoleLog console) : IDi
     private static NodeLog Create(string node, ConsoleLog console)
     {
         var events = new EventLog(node, TimeProvider.System);
-        return new NodeLog(LoggerFactory.Create(logging => console.AddTo(logging).AddExporter(node)), events);
+        ILoggerFactory loggers = LoggerFactory.Create(logging => console.AddTo(logging).AddExporter(node));
+        return new NodeLog(loggers, events);
     }
 }

@@ -2,8 +2,6 @@ using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Nodes;
 using Diststore.Silo.Multicast;
 using Diststore.Silo.Settings;
-using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.Silo.Hosting;
 
@@ -31,7 +29,8 @@ internal sealed partial class NodeService(
     {
         await check.RunAsync(cancellationToken);
         node.Failed += exception => onFailed(exception);
-        if (await node.JoinAsync().WaitAsync(cancellationToken) is { } problem)
+        string? problem = await node.JoinAsync().WaitAsync(cancellationToken);
+        if (problem is not null)
         {
             LogRefused(node.Name, problem);
             events.JoinRefused(problem);

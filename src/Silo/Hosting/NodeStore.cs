@@ -4,13 +4,12 @@ using Diststore.Core.Model.Stores;
 using Diststore.Silo.Settings;
 using Diststore.Storage;
 using Diststore.Storage.Files;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.Silo.Hosting;
 
 /// <summary>
-/// The store of a node over restarts of its host. A store that failed is reopened. A damaged one is kept, see
-/// <see cref="IQuarantine"/>, and an empty one takes its place. Not thread-safe.
+/// Holds the store of a node across restarts of its host. A store that failed is reopened. A damaged one is
+/// quarantined (<see cref="IQuarantine"/>), and an empty one replaces it. Not thread-safe.
 /// </summary>
 internal sealed partial class NodeStore : IAsyncDisposable
 {
@@ -25,12 +24,14 @@ internal sealed partial class NodeStore : IAsyncDisposable
 
     private NodeStore(HostedNodeSettings settings, TimeProvider time, ILoggerFactory loggers, EventRecorder events)
     {
-        (_settings, _time) = (settings, time);
+        _settings = settings;
+        _time = time;
         _events = events;
-        (_storeLogger, _logger) = (loggers.CreateLogger<RocksStore>(), loggers.CreateLogger<NodeStore>());
+        _storeLogger = loggers.CreateLogger<RocksStore>();
+        _logger = loggers.CreateLogger<NodeStore>();
         try
         {
-            Current = Open();
+            Current = OpenStore();
         }
         catch (StoreOpenException exception) when (exception.Problem == StoreOpenProblem.DiskFull)
         {
@@ -70,85 +71,84 @@ internal sealed partial class NodeStore : IAsyncDisposable
         return logger is null ? options : options with { Logger = logger };
     }
 
-    /// <summary>Reopens the store if it has failed or has to be kept. Call it before the host starts again.</summary>
-    /// <param name="failure">Why the last incarnation of the node ended.</param>
+    /// <summary>
+    /// Reopens the store if it has failed or has to be quarantined. Call it before the host starts again.
+    /// </summary>
+    /// <param name="failure">The reason why the last incarnation of the node ended.</param>
     /// <exception cref="StoreOpenException">The store cannot be opened now. Try again later.</exception>
     public async Task ReopenAsync(Exception? failure)
     {
-        if (
-            Current is { } store
-            && (
-                failure is StoreFailedException || _isClosed || store.Failure is not null || store.IsMarkedForQuarantine
-            )
-        )
+        if (Current is not { } store)
+        {
+            Current = OpenStore();
+            return;
+        }
+
+        bool hasFailed = failure is StoreFailedException || store.Failure is not null;
+        if (_isClosed || hasFailed || store.IsMarkedForQuarantine)
         {
             _isClosed = true;
             await store.DisposeAsync().AsTask().WaitAsync(CloseTimeout, _time);
-            Current = Open();
+            Current = OpenStore();
             _isClosed = false;
         }
-
-        Current ??= Open();
     }
 
     public ValueTask DisposeAsync() => Current?.DisposeAsync() ?? ValueTask.CompletedTask;
 
-    private RocksStore Open()
+    private RocksStore OpenStore()
     {
         RocksStoreOptions options = OptionsOf(_settings, _time, _storeLogger) with { Events = _events };
-        using var kept = new Quarantine(options);
+        using var quarantine = new Quarantine(options);
         try
         {
-            return Open(options, kept);
+            return OpenWithLocalEntries(options, quarantine);
         }
         catch (StoreOpenException exception)
-            when (exception.Problem == StoreOpenProblem.DiskFull && kept.All is { Count: > 0 } stores)
+            when (exception.Problem == StoreOpenProblem.DiskFull && quarantine.All is { Count: > 0 } stores)
         {
-            string megabytes = (stores.Sum(static store => store.Bytes) >> 20).ToString(
-                "N0",
-                CultureInfo.InvariantCulture
-            );
-            throw new StoreOpenException(
-                exception.Problem,
-                $"{exception.Message}; the stores that {_settings.Name} has kept in {kept.Path} occupy {megabytes} MiB",
-                exception
-            );
+            long mebibytes = stores.Sum(static store => store.Bytes) / (1024 * 1024);
+            string size = mebibytes.ToString("N0", CultureInfo.InvariantCulture);
+            string hint = $"the stores that {_settings.Name} has quarantined in {quarantine.Path} occupy {size} MiB";
+            throw new StoreOpenException(exception.Problem, $"{exception.Message}; {hint}", exception);
         }
     }
 
-    private RocksStore Open(RocksStoreOptions options, Quarantine kept)
+    // Opens the store, and copies the local-only entries of quarantined stores into it.
+    private RocksStore OpenWithLocalEntries(RocksStoreOptions options, Quarantine quarantine)
     {
         RocksStore? store = null;
         try
         {
-            store = OpenOrKeep(options, kept);
-            CopyLocalEntries(kept, store);
+            store = OpenOrQuarantine(options, quarantine);
+            CopyLocalEntries(quarantine, store);
             return store;
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
-            // Otherwise the directory stays locked, and the next attempt fails, too.
+            // Close the store. Otherwise the directory would stay locked, and the next attempt would fail too.
             store?.DisposeAsync().AsTask().GetAwaiter().GetResult();
-            throw StoreOpenException.Of($"{_settings.Name} cannot keep a store in {kept.Path}", exception);
+            throw StoreOpenException.Of($"{_settings.Name} cannot quarantine a store in {quarantine.Path}", exception);
         }
     }
 
-    private void CopyLocalEntries(Quarantine kept, RocksStore store)
+    private void CopyLocalEntries(Quarantine quarantine, RocksStore store)
     {
         try
         {
-            if (kept.CopyLocalEntries(store) is > 0 and var entries)
+            int entries = quarantine.CopyLocalEntries(store);
+            if (entries > 0)
             {
                 LogCopied(_logger, _settings.Name, entries);
             }
         }
         catch (StoreFailedException)
         {
-            // The node ends because of it. When it opens the store again, this is repeated.
+            // The failed store ends the node. The entries are copied when the store is reopened.
         }
     }
 
-    private RocksStore OpenOrKeep(RocksStoreOptions options, Quarantine kept)
+    private RocksStore OpenOrQuarantine(RocksStoreOptions options, Quarantine quarantine)
     {
         try
         {
@@ -156,9 +156,9 @@ internal sealed partial class NodeStore : IAsyncDisposable
         }
         catch (StoreOpenException exception) when (exception.IsDamaged)
         {
-            kept.KeepDamaged(exception.Message);
+            quarantine.KeepDamaged(exception.Message);
             RocksStore empty = RocksStore.Open(options);
-            string folder = kept.PathOf(kept.All[^1]);
+            string folder = quarantine.PathOf(quarantine.All[^1]);
             LogQuarantined(_logger, _settings.Name, folder, exception.Message);
             _events.StoreDamaged(exception.Message, folder);
             return empty;
@@ -168,14 +168,14 @@ internal sealed partial class NodeStore : IAsyncDisposable
     [LoggerMessage(
         EventId = 3010,
         Level = LogLevel.Error,
-        Message = "{Node} keeps its damaged store in {Folder} and goes on with an empty one: {Reason}"
+        Message = "{Node} quarantines its damaged store in {Folder} and goes on with an empty one: {Reason}"
     )]
     private static partial void LogQuarantined(ILogger logger, string node, string folder, string reason);
 
     [LoggerMessage(
         EventId = 3011,
         Level = LogLevel.Information,
-        Message = "{Node} has taken {Entries} local-only entries from a store that it keeps"
+        Message = "{Node} has taken {Entries} local-only entries from a quarantined store"
     )]
     private static partial void LogCopied(ILogger logger, string node, int entries);
 }

@@ -15,13 +15,18 @@ namespace Diststore.Silo.Hosting;
 /// </summary>
 internal sealed partial class NodeSupervisor : IAsyncDisposable
 {
-    private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(500); // before a restart
+    // The pause before a restart doubles with each failure. It is reset after the node has run for SteadyUptime.
+    private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan SteadyUptime = TimeSpan.FromMinutes(1); // then the pause is short again
-    private static readonly TimeSpan SlowStart = TimeSpan.FromSeconds(10); // then logs that the node has not joined yet
+    private static readonly TimeSpan SteadyUptime = TimeSpan.FromMinutes(1);
+
+    // If a start takes longer, the supervisor logs that the node has not joined yet.
+    private static readonly TimeSpan SlowStart = TimeSpan.FromSeconds(10);
+
+    // Limits the abort of a host, and the disposal of any host.
     private static readonly TimeSpan EndTimeout = TimeSpan.FromSeconds(15);
 
-    // After the host's own.
+    // Limits an orderly stop. It is longer than the host's own timeout, so that the host's expires first.
     private static readonly TimeSpan StopTimeout = NodeHostFactory.ShutdownTimeout + TimeSpan.FromSeconds(2);
 
     private readonly SiloSettings _settings;
@@ -31,7 +36,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private readonly ILogger<NodeSupervisor> _logger;
     private readonly TimeProvider _time;
     private readonly NodeStore _store; // owned; survives restarts of the host
-    private readonly EventLog _events; // survives them too
+    private readonly EventLog _events; // survives restarts of the host
     private readonly OutageServer _outage;
     private readonly RetryLog _failures = new();
     private volatile string _notRunningReason;
@@ -51,14 +56,14 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         TimeProvider time
     )
     {
-        (_settings, _store, _events, _clustering, _configuration) = (
-            settings,
-            store,
-            events,
-            clustering,
-            configuration
-        );
-        (_console, _logger, _time) = (console, logger, time);
+        _settings = settings;
+        _store = store;
+        _events = events;
+        _clustering = clustering;
+        _configuration = configuration;
+        _console = console;
+        _logger = logger;
+        _time = time;
         _notRunningReason = $"{settings.Node.Name} is starting";
         _outage = new OutageServer(settings, configuration, console, logger, () => _notRunningReason);
     }
@@ -75,7 +80,8 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         if (_node is { } node)
         {
             // A failed ping also proves that the scheduler runs.
-            await ((Task)node.PingAsync(write: false)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            Task ping = node.PingAsync(write: false);
+            await ping.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -89,7 +95,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     {
         if (_store.DiskFullReason is { } reason)
         {
-            _fault.OnFatalException(this, reason, null);
+            _fault.Report(reason);
             return;
         }
 
@@ -99,23 +105,23 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
         catch (Exception exception) when (exception.GetBaseException() is MetadataUnavailableException)
         {
-            // The voters were there before, and will be again.
-            _fault.OnFatalException(this, Innermost(exception), null);
+            // The voters have answered before, so they will probably return.
+            _fault.Report(RootMessageOf(exception));
         }
         catch (Exception exception)
             when (exception.GetBaseException() is OperationCanceledException && _fault.Reason.IsCompleted)
         {
-            // The node has failed while its host started, for instance because it keeps its store. WatchAsync reports
-            // that.
+            // The node has failed while its host started, for instance because it quarantines its store. WatchAsync
+            // reports that.
         }
         catch (Exception exception)
             when (exception is not (ConfigurationException or JoinRefusedException) && !stop.IsCancellationRequested)
         {
-            throw new ConfigurationException($"{_settings.Node.Name} could not start: {Innermost(exception)}");
+            throw new ConfigurationException($"{_settings.Node.Name} could not start: {RootMessageOf(exception)}");
         }
     }
 
-    /// <summary>Restarts the node whenever it fails, until <paramref name="stop"/>.</summary>
+    /// <summary>Restarts the node whenever it fails, until <paramref name="stop"/> is cancelled.</summary>
     /// <exception cref="JoinRefusedException">The node may not join the cluster again.</exception>
     public async Task WatchAsync(CancellationToken stop)
     {
@@ -124,7 +130,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         while (!stop.IsCancellationRequested)
         {
             long startedAt = _time.GetTimestamp();
-            failure = await RunOnceAsync(failure, stop);
+            failure = await RunUntilFailureAsync(failure, stop);
             if (failure is null || stop.IsCancellationRequested)
             {
                 return;
@@ -157,8 +163,9 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         await _store.DisposeAsync();
     }
 
-    // Returns why the silo failed, or null after the stop. The first host was started before.
-    private async Task<Exception?> RunOnceAsync(Exception? lastFailure, CancellationToken stop)
+    // Returns the reason why the silo failed, or null after the stop. Starts a new host only after a failure, because
+    // StartAsync has started the first one.
+    private async Task<Exception?> RunUntilFailureAsync(Exception? lastFailure, CancellationToken stop)
     {
         try
         {
@@ -177,14 +184,24 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
         catch (Exception exception) when (exception is not JoinRefusedException)
         {
-            return stop.IsCancellationRequested ? null
-                : _fault.Reason.IsCompleted ? await _fault.Reason
-                : exception;
+            if (stop.IsCancellationRequested)
+            {
+                return null;
+            }
+
+            // A reported fault is the cause, and the exception only its consequence.
+            if (_fault.Reason.IsCompleted)
+            {
+                return await _fault.Reason;
+            }
+
+            return exception;
         }
     }
 
-    // Once in a process, but not before the store is open. Health checks are answered meanwhile.
-    private async Task JoinAsync(CancellationToken stop)
+    // Waits for the voters before the node's first start. The store must be open. If the wait is not short, the outage
+    // server answers health checks meanwhile.
+    private async Task WaitForVotersAsync(CancellationToken stop)
     {
         if (_hasJoined)
         {
@@ -196,7 +213,8 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             reason => _notRunningReason = $"{_settings.Node.Name} is waiting for the voters: {reason}",
             stop
         );
-        if (await Task.WhenAny(joining, Task.Delay(MinPause, _time, stop)) != joining)
+        Task firstCompleted = await Task.WhenAny(joining, Task.Delay(MinPause, _time, stop));
+        if (firstCompleted != joining)
         {
             await _outage.StartAsync();
         }
@@ -208,7 +226,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
     private async Task StartHostAsync(CancellationToken stop)
     {
-        await JoinAsync(stop);
+        await WaitForVotersAsync(stop);
         _app = await NodeHostFactory.BuildAsync(
             _settings,
             _store.Current!,
@@ -221,22 +239,14 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         );
 
         // A host also stops by itself if one of its services fails.
-        _app.Lifetime.ApplicationStopping.Register(
-            static fault => ((SiloFault)fault!).OnFatalException(null, "its host has stopped", null),
-            _fault
-        );
+        SiloFault fault = _fault;
+        _app.Lifetime.ApplicationStopping.Register(() => fault.Report("its host has stopped"));
         try
         {
             await LogSlowStartAsync(_app.StartAsync(stop).WaitAsync(stop));
             _node = _app.Services.GetRequiredService<Node>();
         }
-        catch (Exception exception)
-            when (exception is JoinRefusedException
-                || (
-                    stop.IsCancellationRequested
-                    && _app.Services.GetRequiredService<ISiloStatusOracle>().CurrentStatus == SiloStatus.Active
-                )
-            )
+        catch (Exception exception) when (exception is JoinRefusedException || IsStoppedAfterJoining(_app, stop))
         {
             // The silo has joined the membership already and must leave it. Otherwise the node would count as down.
             await EndHostAsync(orderly: true);
@@ -244,10 +254,15 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
     }
 
+    private static bool IsStoppedAfterJoining(WebApplication app, CancellationToken stop) =>
+        stop.IsCancellationRequested
+        && app.Services.GetRequiredService<ISiloStatusOracle>().CurrentStatus == SiloStatus.Active;
+
     // Orleans tries to join for minutes, and logs nothing until it gives up.
     private async Task LogSlowStartAsync(Task starting)
     {
-        if (await Task.WhenAny(starting, Task.Delay(SlowStart, _time)) != starting)
+        Task firstCompleted = await Task.WhenAny(starting, Task.Delay(SlowStart, _time));
+        if (firstCompleted != starting)
         {
             LogStillStarting(_settings.Node.Name);
         }
@@ -257,29 +272,33 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
     private async Task EndHostAsync(bool orderly)
     {
-        if (Interlocked.Exchange(ref _app, null) is not { } app)
+        WebApplication? app = Interlocked.Exchange(ref _app, null);
+        if (app is null)
         {
             return;
         }
 
         _node = null;
-        await RunEndStepAsync(async () =>
-        {
-            try
-            {
-                // With a cancelled token the host skips the steps of an orderly stop, which need the cluster.
-                await app.StopAsync(new CancellationToken(canceled: !orderly))
-                    .WaitAsync(orderly ? StopTimeout : EndTimeout, _time);
-            }
-            catch (OperationCanceledException) when (!orderly)
-            {
-                // Expected with a cancelled token.
-            }
-        });
+        await RunEndStepAsync(() => StopHostAsync(app, orderly));
         await RunEndStepAsync(() => app.DisposeAsync().AsTask().WaitAsync(EndTimeout, _time));
     }
 
-    // Only logs an error, so that it does not hide why the node ended.
+    private async Task StopHostAsync(WebApplication app, bool orderly)
+    {
+        // With a cancelled token the host skips the steps of an orderly stop, which need the cluster.
+        var token = new CancellationToken(canceled: !orderly);
+        TimeSpan timeout = orderly ? StopTimeout : EndTimeout;
+        try
+        {
+            await app.StopAsync(token).WaitAsync(timeout, _time);
+        }
+        catch (OperationCanceledException) when (!orderly)
+        {
+            // Expected with a cancelled token.
+        }
+    }
+
+    // Logs an exception instead of throwing it. Otherwise it would hide the reason why the node ended.
     private async Task RunEndStepAsync(Func<Task> step)
     {
         try
@@ -288,7 +307,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
         catch (Exception exception)
         {
-            LogDidNotStop(_settings.Node.Name, Innermost(exception));
+            LogDidNotStop(_settings.Node.Name, RootMessageOf(exception));
         }
     }
 
@@ -302,7 +321,9 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         return last * 2 < MaxPause ? last * 2 : MaxPause;
     }
 
-    private static string Innermost(Exception exception) => exception.GetBaseException().Message.Split('\n')[0].Trim();
+    // Returns the first line of the innermost exception's message.
+    private static string RootMessageOf(Exception exception) =>
+        exception.GetBaseException().Message.Split('\n')[0].Trim();
 
     [LoggerMessage(EventId = 3001, Level = LogLevel.Warning, Message = "{Node} cannot go on: {Reason}")]
     private partial void LogFailed(string node, string reason);

@@ -24,34 +24,46 @@ internal static class OfflineOperations
             OfflineAction.GatewayKey => GatewayKey(request.Argument, settings),
             OfflineAction.Voters => await AskVotersAsync(settings, voters => voters.RunAsync(request.Argument)),
             OfflineAction.Forget => await AskVotersAsync(settings, voters => voters.ForgetAsync(request.Argument)),
-            OfflineAction.Empty => Empty(settings, request.IsDryRun),
-            _ => Begin(request, settings),
+            OfflineAction.Empty => DeleteStore(settings, request.IsDryRun),
+            _ => RestoreCluster(request, settings),
         };
 
-    private static string GatewayKey(string gateway, SiloSettings settings) =>
-        settings.HasClusterKey && NodeNames.IsValid(gateway)
-            ? ClusterKey.GatewayKey(settings.ClusterKeys, gateway)
-            : throw new ConfigurationException(
-                settings.HasClusterKey
-                    ? $"--gateway-key takes the gateway's name: {NodeNames.Format}."
-                    : "--gateway-key needs the cluster key. Name the node's settings with --config, or set Diststore:Security:ClusterKeyFile."
+    private static string GatewayKey(string gateway, SiloSettings settings)
+    {
+        if (!settings.HasClusterKey)
+        {
+            throw new ConfigurationException(
+                "--gateway-key needs the cluster key. "
+                    + "Name the node's settings with --config, or set Diststore:Security:ClusterKeyFile."
             );
+        }
+
+        if (!NodeNames.IsValid(gateway))
+        {
+            throw new ConfigurationException($"--gateway-key takes the gateway's name: {NodeNames.Format}.");
+        }
+
+        return ClusterKey.GatewayKey(settings.ClusterKeys, gateway);
+    }
 
     private static async Task<string> AskVotersAsync(SiloSettings settings, Func<VoterOperator, Task<string>> ask)
     {
         using var voters = new VoterOperator(settings.Voter, settings);
-        return settings.Cluster.Join.Count > 0
-            ? await ask(voters)
-            : throw new ConfigurationException(
+        if (settings.Cluster.Join.Count == 0)
+        {
+            throw new ConfigurationException(
                 "Cluster:Join is not set, so the voters are unknown. Name the node's settings with --config FILE."
             );
+        }
+
+        return await ask(voters);
     }
 
-    // Begins a new cluster with a backup, or with the store of this node.
-    private static string Begin(OfflineRequest request, SiloSettings settings)
+    // Begins a new cluster with a backup (--restore), or with the store of this node (--source).
+    private static string RestoreCluster(OfflineRequest request, SiloSettings settings)
     {
-        string? backup = request.Action == OfflineAction.Restore ? request.Argument : null;
-        if (backup is null && request.Argument != settings.Node.Name)
+        string? backupFile = request.Action == OfflineAction.Restore ? request.Argument : null;
+        if (backupFile is null && request.Argument != settings.Node.Name)
         {
             throw new ConfigurationException(
                 $"Nothing was changed: this node is {settings.Node.Name}, not {request.Argument}. "
@@ -62,46 +74,53 @@ internal static class OfflineOperations
         if (!settings.Masters.Eligible)
         {
             throw new ConfigurationException(
-                $"Nothing was changed: {settings.Node.Name} has Masters:Eligible=false, so a cluster cannot begin there. Use another node."
+                $"Nothing was changed: {settings.Node.Name} has Masters:Eligible=false, "
+                    + "so a cluster cannot begin there. Use another node."
             );
         }
 
         if (request.IsDryRun)
         {
-            return $"{Describe(backup, settings)} All nodes and gateways of the cluster must be stopped.";
+            return $"{DescribeRestore(backupFile, settings)} All nodes and gateways of the cluster must be stopped.";
         }
 
-        // Prepares the data first: if that fails, nothing has changed.
-        string done = backup is null ? "The store stays." : Restore(settings, backup);
-        BegunCluster begun = BeginCluster(settings);
-        string entries = begun.State.Entries.ToString("N0", CultureInfo.InvariantCulture);
-        done += $" The new cluster starts with {entries} {(begun.State.Entries == 1 ? "key" : "keys")}.";
+        // Prepare the data first. If that fails, nothing has changed.
+        string report = "The store stays.";
+        if (backupFile is not null)
+        {
+            report = RestoreBackup(settings, backupFile);
+        }
+
+        BegunCluster cluster = BeginCluster(settings);
+        string unit = cluster.State.Entries == 1 ? "key" : "keys";
+        report += $" The new cluster starts with {FormatCount(cluster.State.Entries)} {unit}.";
         if (settings.Cluster.Join.Count == 0)
         {
-            return done;
+            return report;
         }
 
-        StoreFirstView(FirstView(settings, begun), settings);
-        return $"{done}\nOn every other node run: diststore restore --empty\n"
-            + "Or add --empty to the command that starts that node, and run it once.\nThen start all nodes. The others sync from this one.";
+        StoreFirstView(CreateFirstView(settings, cluster), settings);
+        return $"{report}\nOn every other node run: diststore restore --empty\n"
+            + "Or add --empty to the command that starts that node, and run it once.\n"
+            + "Then start all nodes. The others sync from this one.";
     }
 
-    private static string Describe(string? file, SiloSettings settings)
+    private static string DescribeRestore(string? file, SiloSettings settings)
     {
-        bool exists = Exists(settings);
+        // This comes first, because it also refuses a store that is in use.
+        bool storeExists = StoreExists(settings);
         if (file is null)
         {
             return $"This begins a new cluster with the store in {settings.DataPath}.";
         }
 
         BackupInfo backup = ReadBackup(file);
-        string entries = backup.Entries.ToString("N0", CultureInfo.InvariantCulture);
-        return $"{file} is a backup of the cluster '{backup.ClusterId}' with {entries} entries up to {backup.Applied}.\n"
-            + $"This {(exists ? "replaces the" : "creates a")} store in {settings.DataPath}. Writes since the backup are lost.";
+        string effect = storeExists ? "replaces the" : "creates a";
+        return $"{file} is a backup of the cluster '{backup.ClusterId}' "
+            + $"with {FormatCount(backup.Entries)} entries up to {backup.Applied}.\n"
+            + $"This {effect} store in {settings.DataPath}. Writes since the backup are lost.";
     }
 
-    // The view names this node as the only master, because nodes that start before it would otherwise elect one with an
-    // empty store.
     private static void StoreFirstView(MasterView view, SiloSettings settings)
     {
         try
@@ -110,40 +129,46 @@ internal static class OfflineOperations
         }
         catch (Exception exception)
         {
+            string reason = exception.GetBaseException().Message.Split('\n')[0].Trim();
             throw new ConfigurationException(
-                $"The data is ready, but the masters' view was not replaced: {exception.GetBaseException().Message.Split('\n')[0].Trim()} "
+                $"The data is ready, but the masters' view was not replaced: {reason} "
                     + $"To try again, run 'diststore restore --source {settings.Node.Name}' here."
             );
         }
     }
 
-    private static MasterView FirstView(SiloSettings settings, BegunCluster begun) =>
+    // The view names this node as the only master. Otherwise nodes that start before it would elect a master with an
+    // empty store.
+    private static MasterView CreateFirstView(SiloSettings settings, BegunCluster cluster) =>
         new(
-            begun.State.HighestEpoch + 1,
-            Guid.NewGuid(),
-            new MasterId(settings.Node.Name, begun.StoreId, Guid.NewGuid()),
+            Epoch: cluster.State.HighestEpoch + 1,
+            History: Guid.NewGuid(),
+            Primary: new MasterId(settings.Node.Name, cluster.StoreId, IncarnationId: Guid.NewGuid()),
             Other: null,
             OtherInSync: false,
-            ClusterIdentity: begun.State.ClusterIdentity
+            ClusterIdentity: cluster.State.ClusterIdentity
         );
 
-    private static string Empty(SiloSettings settings, bool isDryRun)
+    private static string DeleteStore(SiloSettings settings, bool isDryRun)
     {
-        if (!Exists(settings))
+        if (!StoreExists(settings))
         {
-            return $"There is no store in {settings.DataPath}, so nothing is deleted. If the node has another directory, name it with --data or --config.";
+            return $"There is no store in {settings.DataPath}, so nothing is deleted. "
+                + "If the node has another directory, name it with --data or --config.";
         }
 
         if (isDryRun)
         {
-            return $"This deletes the store in {settings.DataPath}, with its local-only entries. Data without another copy is lost.";
+            return $"This deletes the store in {settings.DataPath}, with its local-only entries. "
+                + "Data without another copy is lost.";
         }
 
         RocksStore.Wipe(settings.DataPath);
-        return $"The store in {settings.DataPath} is deleted. Once started, {settings.Node.Name} syncs from the others.";
+        return $"The store in {settings.DataPath} is deleted. "
+            + $"Once started, {settings.Node.Name} syncs from the others.";
     }
 
-    private static bool Exists(SiloSettings settings)
+    private static bool StoreExists(SiloSettings settings)
     {
         try
         {
@@ -186,13 +211,13 @@ internal static class OfflineOperations
         }
     }
 
-    private static string Restore(SiloSettings settings, string file)
+    private static string RestoreBackup(SiloSettings settings, string file)
     {
         try
         {
             using FileStream backup = File.OpenRead(file);
             BackupInfo restored = RocksStore.Restore(backup, OptionsOf(settings));
-            string entries = restored.Entries.ToString("N0", CultureInfo.InvariantCulture);
+            string entries = FormatCount(restored.Entries);
             return $"Restored {entries} entries up to {restored.Applied} from {file} into {settings.DataPath}.";
         }
         catch (StoreOpenException exception)
@@ -220,7 +245,9 @@ internal static class OfflineOperations
     }
 
     private static RocksStoreOptions OptionsOf(SiloSettings settings) =>
-        NodeStore.OptionsOf(settings.ToHostedSettings(), TimeProvider.System, null);
+        NodeStore.OptionsOf(settings.ToHostedSettings(), TimeProvider.System, logger: null);
+
+    private static string FormatCount(long count) => count.ToString("N0", CultureInfo.InvariantCulture);
 
     private static bool IsFileError(Exception exception) =>
         exception is IOException or UnauthorizedAccessException or NotSupportedException or ArgumentException;

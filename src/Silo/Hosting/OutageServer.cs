@@ -40,12 +40,15 @@ internal sealed partial class OutageServer(
         }
     }
 
-    /// <summary>Frees the port. Aborts requests in progress; each would only get the reason. Thread-safe.</summary>
+    /// <summary>
+    /// Frees the port. Aborts requests in progress, which would only get an error anyway. Thread-safe.
+    /// </summary>
     public async Task StopAsync()
     {
-        if (Interlocked.Exchange(ref _app, null) is { } app)
+        WebApplication? app = Interlocked.Exchange(ref _app, null);
+        if (app is not null)
         {
-            // Ends the connections before the services. Otherwise a request in between would get status 500.
+            // End the connections before the services. Otherwise a request in between would get status 500.
             await app.StopAsync(new CancellationToken(canceled: true));
             await app.DisposeAsync();
         }

@@ -15,15 +15,23 @@ internal sealed class SiloFault : IFatalErrorHandler
 
     public bool IsUnexpected(Exception exception) => exception is not OperationCanceledException;
 
-    public void OnFatalException(object? sender, string? context, Exception? exception)
-    {
-        exception ??= new OrleansException(context ?? "unknown error");
+    public void OnFatalException(object? sender, string? context, Exception? exception) =>
+        Report(exception ?? new OrleansException(context ?? "unknown error"));
 
-        // The message of Orleans goes on with the whole membership.
-        _reason.TrySetResult(
-            exception.Message.StartsWith(OrleansInternals.DeclaredDead, StringComparison.Ordinal)
-                ? new OrleansException("the other nodes declared it dead, because it did not answer for too long")
-                : exception
-        );
+    /// <summary>Records the reason why the silo has failed. Only the first report counts.</summary>
+    public void Report(string reason) => Report(new OrleansException(reason));
+
+    /// <summary>Records the exception with which the silo has failed. Only the first report counts.</summary>
+    public void Report(Exception exception)
+    {
+        // Orleans' message for this case lists the whole membership, so a short one replaces it.
+        if (exception.Message.StartsWith(OrleansInternals.DeclaredDead, StringComparison.Ordinal))
+        {
+            exception = new OrleansException(
+                "the other nodes declared it dead, because it did not answer for too long"
+            );
+        }
+
+        _reason.TrySetResult(exception);
     }
 }

@@ -2,8 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Networking.Shared;
 
@@ -15,12 +13,12 @@ namespace Diststore.Silo.Masters;
 /// </summary>
 internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory, IDisposable
 {
-    // The same times as Orleans' own sockets. The system's default of two hours is longer than firewalls remember an
-    // idle connection.
-    private static readonly SocketConnectionOptions Times = new();
+    // Orleans' defaults for TCP keep-alive. The system's default of two hours is longer than firewalls remember an idle
+    // connection.
+    private static readonly SocketConnectionOptions Defaults = new();
 
-    // Orleans' own sockets have no limit. With Kestrel's 64 KiB, Orleans could not close a connection with TLS while
-    // the other end does not read: it first writes, on a blocked thread, what is left.
+    // Before Orleans closes a TLS connection, it writes the remaining bytes and blocks a thread meanwhile. With
+    // Kestrel's limit of 64 KiB, that would hang if the other end does not read. Orleans' own sockets have no limit.
     private const long MaxUnsentBytes = 256 << 20;
 
     private readonly SocketConnectionContextFactory _connections = new(
@@ -34,21 +32,22 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
         services.AddSingleton<InlineSockets>();
         for (int i = 0; i < services.Count; i++)
         {
-            if (services[i] is not { IsKeyedService: true, ServiceKey: var key } service)
+            ServiceDescriptor service = services[i];
+            if (!service.IsKeyedService)
             {
                 continue;
             }
 
-            services[i] =
-                service.ServiceType == typeof(IConnectionListenerFactory)
-                    ? ServiceDescriptor.KeyedSingleton<IConnectionListenerFactory>(key, static (provider, _) =>
-                        CreateListeners(provider)
-                    )
-                : service.ServiceType == typeof(IConnectionFactory)
-                    ? ServiceDescriptor.KeyedSingleton<IConnectionFactory>(key, static (provider, _) =>
-                        provider.GetRequiredService<InlineSockets>()
-                    )
-                : service;
+            // Orleans registers its socket factories as keyed services. Their replacements keep the keys.
+            object? key = service.ServiceKey;
+            if (service.ServiceType == typeof(IConnectionListenerFactory))
+            {
+                services[i] = ServiceDescriptor.KeyedSingleton<IConnectionListenerFactory>(key, CreateListenerFactory);
+            }
+            else if (service.ServiceType == typeof(IConnectionFactory))
+            {
+                services[i] = ServiceDescriptor.KeyedSingleton<IConnectionFactory>(key, GetConnectionFactory);
+            }
         }
     }
 
@@ -61,7 +60,7 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
         var socket = new Socket(endpoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {
-            KeepAlive(socket);
+            EnableKeepAlive(socket);
             await socket.ConnectAsync(endpoint, cancellationToken);
             return _connections.Create(socket);
         }
@@ -75,36 +74,34 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
     /// <inheritdoc/>
     public void Dispose() => _connections.Dispose();
 
-    private static SocketTransportFactory CreateListeners(IServiceProvider services)
+    private static InlineSockets GetConnectionFactory(IServiceProvider services, object? key) =>
+        services.GetRequiredService<InlineSockets>();
+
+    private static SocketTransportFactory CreateListenerFactory(IServiceProvider services, object? key)
     {
         var options = new SocketTransportOptions
         {
             UnsafePreferInlineScheduling = true,
             MaxWriteBufferSize = MaxUnsentBytes,
         };
-        Func<EndPoint, Socket> listen = options.CreateBoundListenSocket;
+        Func<EndPoint, Socket> createDefaultSocket = options.CreateBoundListenSocket;
         options.CreateBoundListenSocket = endpoint =>
         {
-            Socket socket = listen(endpoint);
-            KeepAlive(socket); // accepted sockets inherit it
+            Socket socket = createDefaultSocket(endpoint);
+            EnableKeepAlive(socket); // accepted sockets inherit it
             return socket;
         };
         return new SocketTransportFactory(Options.Create(options), services.GetRequiredService<ILoggerFactory>());
     }
 
-    private static void KeepAlive(Socket socket)
+    private static void EnableKeepAlive(Socket socket)
     {
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, Times.KeepAliveTimeSeconds);
-        socket.SetSocketOption(
-            SocketOptionLevel.Tcp,
-            SocketOptionName.TcpKeepAliveInterval,
-            Times.KeepAliveIntervalSeconds
-        );
-        socket.SetSocketOption(
-            SocketOptionLevel.Tcp,
-            SocketOptionName.TcpKeepAliveRetryCount,
-            Times.KeepAliveRetryCount
-        );
+        SetTcpOption(SocketOptionName.TcpKeepAliveTime, Defaults.KeepAliveTimeSeconds);
+        SetTcpOption(SocketOptionName.TcpKeepAliveInterval, Defaults.KeepAliveIntervalSeconds);
+        SetTcpOption(SocketOptionName.TcpKeepAliveRetryCount, Defaults.KeepAliveRetryCount);
+
+        void SetTcpOption(SocketOptionName name, int value) =>
+            socket.SetSocketOption(SocketOptionLevel.Tcp, name, value);
     }
 }

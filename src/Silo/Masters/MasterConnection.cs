@@ -11,7 +11,7 @@ using ReadResult = System.IO.Pipelines.ReadResult;
 
 namespace Diststore.Silo.Masters;
 
-/// <summary>What a message between the masters asks for.</summary>
+/// <summary>The kinds of calls on a connection between the masters.</summary>
 internal enum MasterCall : byte
 {
     /// <summary>A <see cref="ReplicateRequest"/>; the reply is a <see cref="ReplicateReply"/>.</summary>
@@ -25,7 +25,7 @@ internal enum MasterCall : byte
 /// One end of a connection between the masters. It carries the calls that writes and strong reads wait for. A grain
 /// call changes threads about five times at each end; here, the thread that reads a message runs the node.
 /// <code>
-/// both: "DSM1", then messages
+/// each end sends: "DSM1", then messages
 /// message: length of the rest (4 bytes, little-endian), number of the call (4), MasterCall (1), content
 /// </code>
 /// The content is serialized by Orleans. A reply has the number and the kind of its call.
@@ -44,36 +44,40 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     /// </summary>
     public const int MaxCalls = 64;
 
-    // Of messages that wait while others are being written. Beyond it, the other end does not read, and the connection
-    // ends.
-    private const int MaxWaitingBytes = 4 * MaxMessageBytes;
+    // The limit of queued messages while a write is under way. If it is exceeded, the other end does not read, and the
+    // connection ends.
+    private const int MaxQueuedBytes = 4 * MaxMessageBytes;
 
     private const int HeaderBytes = 9;
+    private const int NumberOffset = 4;
+    private const int KindOffset = 8;
 
-    private readonly IDuplexPipe _transport = connection.Transport; // later, the property can be the one below TLS
+    // Read only once, because the TLS layer may later reset the property to the unencrypted pipe.
+    private readonly IDuplexPipe _transport = connection.Transport;
     private readonly ConcurrentDictionary<int, PendingCall> _calls = new();
     private readonly Lock _sending = new();
 
-    // Of one message; guarded by _sending, like the next ones.
-    private readonly ArrayBufferWriter<byte> _content = new();
-    private ArrayBufferWriter<byte> _next = new(); // messages for the next write
-    private ArrayBufferWriter<byte> _current = new(); // messages that are being written
+    // These four are guarded by _sending.
+    private readonly ArrayBufferWriter<byte> _content = new(); // the content of one message, while it is serialized
+    private ArrayBufferWriter<byte> _queued = new(); // messages for the next write
+    private ArrayBufferWriter<byte> _writing = new(); // messages that are being written
     private bool _isWriting;
-    private volatile bool _hasEnded; // connection.ConnectionClosed follows later
-    private int _lastCall; // node scheduler only
-    private int _waiting; // calls without a reply; interlocked
+
+    private volatile bool _hasEnded; // set before connection.ConnectionClosed is cancelled
+    private int _lastCallNumber; // node scheduler only
+    private int _waitingCalls; // calls without a reply; interlocked
     private long _waitingSince;
 
-    /// <summary>What both ends send first.</summary>
+    /// <summary>The bytes that both ends send first.</summary>
     public static ReadOnlySpan<byte> Magic => "DSM1"u8;
 
-    /// <summary>Whether the connection is open.</summary>
+    /// <summary>True if the connection is open.</summary>
     public bool IsOpen => !_hasEnded && !connection.ConnectionClosed.IsCancellationRequested;
 
     /// <summary>
-    /// Since when calls wait without any reply, as a timestamp; <see langword="null"/> if none waits.
+    /// The timestamp since which calls have waited without any reply; <see langword="null"/> if no call waits.
     /// </summary>
-    public long? WaitingSince => Volatile.Read(ref _waiting) > 0 ? Volatile.Read(ref _waitingSince) : null;
+    public long? WaitingSince => Volatile.Read(ref _waitingCalls) > 0 ? Volatile.Read(ref _waitingSince) : null;
 
     /// <summary>Calls the other end. Node scheduler only.</summary>
     /// <exception cref="IOException">
@@ -81,7 +85,7 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     /// </exception>
     public Task<TReply> CallAsync<TRequest, TReply>(MasterCall kind, TRequest request)
     {
-        if (Volatile.Read(ref _waiting) >= MaxCalls)
+        if (Volatile.Read(ref _waitingCalls) >= MaxCalls)
         {
             return Task.FromException<TReply>(
                 new IOException($"{MaxCalls} calls on the connection between the masters wait for replies")
@@ -89,8 +93,10 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
         }
 
         var call = new PendingCall<TReply>();
-        int number = ++_lastCall;
-        if (Interlocked.Increment(ref _waiting) == 1)
+        _lastCallNumber++;
+        int number = _lastCallNumber;
+        int waitingCalls = Interlocked.Increment(ref _waitingCalls);
+        if (waitingCalls == 1)
         {
             Volatile.Write(ref _waitingSince, time.GetTimestamp());
         }
@@ -99,7 +105,7 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
         Send(number, kind, request);
         if (!IsOpen)
         {
-            EndCalls(); // the reader may have ended before this call was added
+            FailPendingCalls(); // the reader may have ended before this call was added
         }
 
         return call.Task;
@@ -110,76 +116,62 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     {
         try
         {
-            await ReadAsync(
-                (number, _, content) =>
-                {
-                    if (_calls.TryGetValue(number, out PendingCall? call))
-                    {
-                        call.Read(serializer, content); // if this throws, the call ends with the connection
-                        _calls.TryRemove(number, out PendingCall? _);
-                        Volatile.Write(ref _waitingSince, time.GetTimestamp());
-                        Interlocked.Decrement(ref _waiting);
-                        call.Complete();
-                    }
-                }
-            );
+            await ReadMessagesAsync(HandleReply);
         }
         finally
         {
             _hasEnded = true;
             Abort("the connection between the masters ends");
-            EndCalls();
+            FailPendingCalls();
         }
     }
 
     /// <summary>Answers calls until the connection ends.</summary>
-    /// <param name="node">Returns the node of this process.</param>
-    public async Task ServeAsync(Func<Node> node)
+    /// <param name="getNode">Returns the node of this process.</param>
+    public async Task ServeAsync(Func<Node> getNode)
     {
-        int active = 0;
+        int unansweredCalls = 0;
         try
         {
-            await ReadAsync(Handle);
+            await ReadMessagesAsync(HandleCall);
         }
         finally
         {
-            // Otherwise its end waits until the caller has read all replies.
+            // Without an abort, closing the connection would wait until the caller has read all replies.
             Abort("the connection between the masters ends");
         }
 
-        void Handle(int number, MasterCall kind, ReadOnlySequence<byte> content)
+        void HandleCall(Message call)
         {
-            if (Interlocked.Increment(ref active) > MaxCalls)
+            if (Interlocked.Increment(ref unansweredCalls) > MaxCalls)
             {
                 throw new InvalidDataException("too many calls");
             }
 
-            Task answered = kind switch
+            Task answering = call.Kind switch
             {
-                MasterCall.Replicate => node()
-                    .ReplicateAsync(serializer.Deserialize<ReplicateRequest>(content)!, reply =>
-                        Answer(number, kind, reply)
-                    ),
-                MasterCall.Confirm => node()
-                    .ConfirmEpochAsync(serializer.Deserialize<ConfirmRequest>(content)!, reply =>
-                        Answer(number, kind, reply)
-                    ),
-                _ => throw new InvalidDataException($"unknown call {kind}"),
+                MasterCall.Replicate => Replicate(getNode(), call.Number, call.Content),
+                MasterCall.Confirm => Confirm(getNode(), call.Number, call.Content),
+                _ => throw new InvalidDataException($"unknown call {call.Kind}"),
             };
+            AbortOnFailure(answering);
+        }
 
-            // Without a reply the caller makes a grain call, which reports the error.
-            answered.ContinueWith(
-                failed =>
-                    Abort($"the node could not answer: {failed.Exception?.InnerException?.Message ?? "it stops"}"),
-                CancellationToken.None,
-                TaskContinuationOptions.NotOnRanToCompletion | TaskContinuationOptions.ExecuteSynchronously,
-                TaskScheduler.Default
-            );
+        Task Replicate(Node node, int number, ReadOnlySequence<byte> content)
+        {
+            ReplicateRequest request = serializer.Deserialize<ReplicateRequest>(content)!;
+            return node.ReplicateAsync(request, reply => Answer(number, MasterCall.Replicate, reply));
+        }
+
+        Task Confirm(Node node, int number, ReadOnlySequence<byte> content)
+        {
+            ConfirmRequest request = serializer.Deserialize<ConfirmRequest>(content)!;
+            return node.ConfirmEpochAsync(request, reply => Answer(number, MasterCall.Confirm, reply));
         }
 
         void Answer<T>(int number, MasterCall kind, T reply)
         {
-            Interlocked.Decrement(ref active);
+            Interlocked.Decrement(ref unansweredCalls);
             Send(number, kind, reply);
         }
     }
@@ -187,16 +179,41 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     /// <summary>Ends the connection.</summary>
     public void Abort(string reason) => connection.Abort(new ConnectionAbortedException(reason));
 
+    // The connection cannot carry an exception. The caller repeats the call as a grain call, which reports the error.
+    private void AbortOnFailure(Task answering) =>
+        answering.ContinueWith(
+            failed => Abort($"the node could not answer: {failed.Exception?.InnerException?.Message ?? "it stops"}"),
+            CancellationToken.None,
+            TaskContinuationOptions.NotOnRanToCompletion | TaskContinuationOptions.ExecuteSynchronously,
+            TaskScheduler.Default
+        );
+
+    private void HandleReply(Message reply)
+    {
+        if (!_calls.TryGetValue(reply.Number, out PendingCall? call))
+        {
+            return;
+        }
+
+        // Deserialize before removing the call. If this throws, the connection ends and fails the call.
+        call.Deserialize(serializer, reply.Content);
+        _calls.TryRemove(reply.Number, out _);
+        Volatile.Write(ref _waitingSince, time.GetTimestamp());
+        Interlocked.Decrement(ref _waitingCalls);
+        call.Complete();
+    }
+
     private void Send<T>(int number, MasterCall kind, T message)
     {
-        bool isFull,
-            isWriting;
+        bool isFull;
+        bool wasWriting;
         lock (_sending)
         {
-            (isFull, isWriting) = (_next.WrittenCount > MaxWaitingBytes, _isWriting);
+            isFull = _queued.WrittenCount > MaxQueuedBytes;
+            wasWriting = _isWriting;
             if (!isFull)
             {
-                Add(number, kind, message);
+                Enqueue(number, kind, message);
                 _isWriting = true;
             }
         }
@@ -205,32 +222,35 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
         {
             Abort("the other end does not read");
         }
-        else if (!isWriting)
+        else if (!wasWriting)
         {
-            _ = WriteAsync();
+            _ = WriteQueuedAsync();
         }
     }
 
-    private void Add<T>(int number, MasterCall kind, T message)
+    private void Enqueue<T>(int number, MasterCall kind, T message)
     {
         _content.ResetWrittenCount();
         serializer.Serialize(message, _content);
-        Span<byte> header = _next.GetSpan(HeaderBytes);
-        BinaryPrimitives.WriteInt32LittleEndian(header, HeaderBytes - sizeof(int) + _content.WrittenCount);
-        BinaryPrimitives.WriteInt32LittleEndian(header[4..], number);
-        header[8] = (byte)kind;
-        _next.Advance(HeaderBytes);
-        _next.Write(_content.WrittenSpan);
+        int lengthOfRest = HeaderBytes - sizeof(int) + _content.WrittenCount;
+        Span<byte> header = _queued.GetSpan(HeaderBytes);
+        BinaryPrimitives.WriteInt32LittleEndian(header, lengthOfRest);
+        BinaryPrimitives.WriteInt32LittleEndian(header[NumberOffset..], number);
+        header[KindOffset] = (byte)kind;
+        _queued.Advance(HeaderBytes);
+        _queued.Write(_content.WrittenSpan);
     }
 
     // Writes all messages, also those that are added meanwhile.
-    private async Task WriteAsync()
+    private async Task WriteQueuedAsync()
     {
         try
         {
-            while (TakeMessages() is { Length: > 0 } messages)
+            ReadOnlyMemory<byte> messages = TakeQueued();
+            while (!messages.IsEmpty)
             {
                 await _transport.Output.WriteAsync(messages);
+                messages = TakeQueued();
             }
         }
         catch (Exception exception)
@@ -240,27 +260,27 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
         }
     }
 
-    private ReadOnlyMemory<byte> TakeMessages()
+    private ReadOnlyMemory<byte> TakeQueued()
     {
         lock (_sending)
         {
-            (_current, _next) = (_next, _current);
-            _next.ResetWrittenCount();
-            _isWriting = _current.WrittenCount > 0;
-            return _current.WrittenMemory;
+            (_writing, _queued) = (_queued, _writing);
+            _queued.ResetWrittenCount();
+            _isWriting = _writing.WrittenCount > 0;
+            return _writing.WrittenMemory;
         }
     }
 
-    private async Task ReadAsync(Action<int, MasterCall, ReadOnlySequence<byte>> handle)
+    private async Task ReadMessagesAsync(Action<Message> handle)
     {
         PipeReader input = _transport.Input;
         while (true)
         {
             ReadResult read = await input.ReadAsync();
             ReadOnlySequence<byte> rest = read.Buffer;
-            while (TryTake(ref rest, out int number, out MasterCall kind, out ReadOnlySequence<byte> content))
+            while (TryTakeMessage(ref rest, out Message message))
             {
-                handle(number, kind, content);
+                handle(message);
             }
 
             input.AdvanceTo(rest.Start, rest.End);
@@ -271,15 +291,10 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
         }
     }
 
-    // Takes a message from the start of the bytes, if it has arrived.
-    private static bool TryTake(
-        ref ReadOnlySequence<byte> bytes,
-        out int number,
-        out MasterCall kind,
-        out ReadOnlySequence<byte> content
-    )
+    // Takes a message from the start of the bytes, if it has arrived completely.
+    private static bool TryTakeMessage(ref ReadOnlySequence<byte> bytes, out Message message)
     {
-        (number, kind, content) = (0, default, default);
+        message = default;
         if (bytes.Length < HeaderBytes)
         {
             return false;
@@ -287,44 +302,48 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
 
         Span<byte> header = stackalloc byte[HeaderBytes];
         bytes.Slice(0, HeaderBytes).CopyTo(header);
-        int all = sizeof(int) + BinaryPrimitives.ReadInt32LittleEndian(header);
-        if (all is < HeaderBytes or > MaxMessageBytes)
+        int messageBytes = sizeof(int) + BinaryPrimitives.ReadInt32LittleEndian(header);
+        if (messageBytes is < HeaderBytes or > MaxMessageBytes)
         {
-            throw new InvalidDataException($"a message of {all} bytes");
+            throw new InvalidDataException($"a message of {messageBytes} bytes");
         }
 
-        if (bytes.Length < all)
+        if (bytes.Length < messageBytes)
         {
             return false;
         }
 
-        (number, kind) = (BinaryPrimitives.ReadInt32LittleEndian(header[4..]), (MasterCall)header[8]);
-        content = bytes.Slice(HeaderBytes, all - HeaderBytes);
-        bytes = bytes.Slice(all);
+        int number = BinaryPrimitives.ReadInt32LittleEndian(header[NumberOffset..]);
+        var kind = (MasterCall)header[KindOffset];
+        message = new Message(number, kind, bytes.Slice(HeaderBytes, messageBytes - HeaderBytes));
+        bytes = bytes.Slice(messageBytes);
         return true;
     }
 
-    private void EndCalls()
+    private void FailPendingCalls()
     {
         foreach (int number in _calls.Keys)
         {
             if (_calls.TryRemove(number, out PendingCall? call))
             {
-                call.End();
+                call.Fail();
             }
         }
     }
 
+    private readonly record struct Message(int Number, MasterCall Kind, ReadOnlySequence<byte> Content);
+
     private abstract class PendingCall
     {
-        public abstract void Read(Serializer serializer, ReadOnlySequence<byte> content);
+        public abstract void Deserialize(Serializer serializer, ReadOnlySequence<byte> content);
 
         public abstract void Complete();
 
-        public abstract void End();
+        public abstract void Fail();
     }
 
-    // Continuations run on the reader's thread. It may run the node, which awaits them.
+    // Continuations run on the reader's thread. If the node is idle, that thread also runs the node's task that awaits
+    // the reply, which saves a thread switch.
     private sealed class PendingCall<T> : PendingCall
     {
         private readonly TaskCompletionSource<T> _reply = new();
@@ -332,17 +351,17 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
 
         public Task<T> Task => _reply.Task;
 
-        public override void Read(Serializer serializer, ReadOnlySequence<byte> content) =>
+        public override void Deserialize(Serializer serializer, ReadOnlySequence<byte> content) =>
             _content = serializer.Deserialize<T>(content);
 
         public override void Complete()
         {
-            bool before = NodeScheduler.LendThread();
+            bool wasLent = NodeScheduler.LendThread();
             _reply.TrySetResult(_content!);
-            NodeScheduler.LendThread(before);
+            NodeScheduler.LendThread(wasLent);
         }
 
-        public override void End() =>
+        public override void Fail() =>
             _reply.TrySetException(new IOException("the connection between the masters has ended"));
     }
 }

@@ -6,22 +6,20 @@ using Diststore.Core.Nodes;
 using Diststore.Grains;
 using Diststore.Server.Connections.Cluster;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging;
 using Orleans.Serialization;
 using ReadResult = System.IO.Pipelines.ReadResult;
 
 namespace Diststore.Silo.Masters;
 
 /// <summary>
-/// Sends short batches to the other master on a connection of its own (<see cref="MasterConnection"/>), through its
-/// silo port. Everything else is a grain call, and so are these while there is no connection. Node scheduler only,
-/// except for <see cref="Accept"/>.
+/// Sends short batches and epoch confirmations to the other master on a <see cref="MasterConnection"/> to its silo
+/// port. While there is no connection, they are grain calls, like all other calls. Node scheduler only, except for
+/// <see cref="Accept"/>.
 /// </summary>
 internal sealed partial class MasterTransport : ITransport, IDisposable
 {
     /// <summary>
-    /// The other master handles a batch on the thread that serves its sockets, so a long one takes the other way.
+    /// Longer batches are sent as grain calls. Otherwise they would block the socket thread of the other master.
     /// </summary>
     private const int MaxBatchBytes = 64 << 10;
 
@@ -31,9 +29,11 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     private readonly ClusterMembers _members;
     private readonly Serializer _serializer;
     private readonly TimeProvider _time;
-    private readonly TimeSpan _patience; // for the connection; a grain call gets the rest of the caller's time
+
+    // The time to wait for a reply on the connection. A grain call then gets the rest of the caller's time.
+    private readonly TimeSpan _directTimeout;
     private readonly InlineSockets _sockets;
-    private readonly ConnectionDelegate _connect;
+    private readonly ConnectionDelegate _pipeline; // the handshake, if there is a key, and then UseConnectionAsync
     private readonly ILogger<MasterTransport> _logger;
     private Target? _target;
 
@@ -46,7 +46,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         _members = services.GetRequiredService<ClusterMembers>();
         _serializer = services.GetRequiredService<Serializer>();
         _time = services.GetRequiredService<TimeProvider>();
-        _patience = replyTimeout / 2;
+        _directTimeout = replyTimeout / 2;
         _sockets = services.GetRequiredService<InlineSockets>();
         _logger = services.GetRequiredService<ILogger<MasterTransport>>();
         var builder = new ConnectionBuilder(services);
@@ -55,8 +55,8 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
             services.GetRequiredService<ConnectionGuard>().Connect(builder, ClusterPort.Silo, identity);
         }
 
-        builder.Run(UseAsync);
-        _connect = builder.Build();
+        builder.Run(UseConnectionAsync);
+        _pipeline = builder.Build();
     }
 
     /// <inheritdoc/>
@@ -67,32 +67,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
 
     /// <summary>Serves connections of masters on the silo port, and passes those of Orleans on.</summary>
     public static void Accept(IConnectionBuilder builder, IServiceProvider services) =>
-        builder.Use(next =>
-            async connection =>
-            {
-                PipeReader input = connection.Transport.Input;
-                ReadResult read = await input.ReadAtLeastAsync(MasterConnection.Magic.Length);
-                if (read.Buffer.Length < MasterConnection.Magic.Length)
-                {
-                    return; // the other end has closed it, or this node stops
-                }
-
-                bool isMaster = IsMagic(read);
-                input.AdvanceTo(isMaster ? read.Buffer.GetPosition(MasterConnection.Magic.Length) : read.Buffer.Start);
-                if (!isMaster)
-                {
-                    await next(connection);
-                    return;
-                }
-
-                await connection.Transport.Output.WriteAsync(MasterConnection.Magic.ToArray());
-                await new MasterConnection(
-                    connection,
-                    services.GetRequiredService<Serializer>(),
-                    services.GetRequiredService<TimeProvider>()
-                ).ServeAsync(services.GetRequiredService<Node>);
-            }
-        );
+        builder.Use(next => connection => DispatchAsync(connection, next, services));
 
     /// <inheritdoc/>
     public IPeer Peer(string node) => _grains.Peer(node);
@@ -101,23 +76,33 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     public IPeer PeerThrough(string relay, string node) => _grains.PeerThrough(relay, node);
 
     /// <inheritdoc/>
-    public Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request) =>
-        (request.Batch?.Entries.Sum(static entry => (long)entry.SizeBytes) ?? 0) <= MaxBatchBytes
-        && FindConnection(master) is { } connection
-            ? CallAsync(
-                () => connection.CallAsync<ReplicateRequest, ReplicateReply>(MasterCall.Replicate, request),
-                () => Peer(master).ReplicateAsync(request)
-            )
-            : Peer(master).ReplicateAsync(request);
+    public Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request)
+    {
+        long batchBytes = request.Batch?.Entries.Sum(static entry => (long)entry.SizeBytes) ?? 0;
+        if (batchBytes > MaxBatchBytes || FindConnection(master) is not { } connection)
+        {
+            return Peer(master).ReplicateAsync(request);
+        }
+
+        return CallWithFallbackAsync(
+            () => connection.CallAsync<ReplicateRequest, ReplicateReply>(MasterCall.Replicate, request),
+            () => Peer(master).ReplicateAsync(request)
+        );
+    }
 
     /// <inheritdoc/>
-    public Task<MasterReply> ConfirmEpochAsync(string master, ConfirmRequest request) =>
-        FindConnection(master) is { } connection
-            ? CallAsync(
-                () => connection.CallAsync<ConfirmRequest, MasterReply>(MasterCall.Confirm, request),
-                () => Peer(master).ConfirmEpochAsync(request)
-            )
-            : Peer(master).ConfirmEpochAsync(request);
+    public Task<MasterReply> ConfirmEpochAsync(string master, ConfirmRequest request)
+    {
+        if (FindConnection(master) is not { } connection)
+        {
+            return Peer(master).ConfirmEpochAsync(request);
+        }
+
+        return CallWithFallbackAsync(
+            () => connection.CallAsync<ConfirmRequest, MasterReply>(MasterCall.Confirm, request),
+            () => Peer(master).ConfirmEpochAsync(request)
+        );
+    }
 
     /// <inheritdoc/>
     public void Multicast(ReadOnlySpan<byte> datagram) => _grains.Multicast(datagram);
@@ -128,7 +113,38 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     /// <inheritdoc/>
     public void Dispose() => _target?.Close("the node stops");
 
-    private static bool IsMagic(in ReadResult read)
+    // The first bytes show whether the connection is from a master or from Orleans.
+    private static async Task DispatchAsync(
+        ConnectionContext connection,
+        ConnectionDelegate serveOrleans,
+        IServiceProvider services
+    )
+    {
+        PipeReader input = connection.Transport.Input;
+        ReadResult read = await input.ReadAtLeastAsync(MasterConnection.Magic.Length);
+        if (read.Buffer.Length < MasterConnection.Magic.Length)
+        {
+            return; // the other end has closed it, or this node stops
+        }
+
+        if (!StartsWithMagic(read))
+        {
+            input.AdvanceTo(read.Buffer.Start); // leaves the bytes for Orleans
+            await serveOrleans(connection);
+            return;
+        }
+
+        input.AdvanceTo(read.Buffer.GetPosition(MasterConnection.Magic.Length));
+        await connection.Transport.Output.WriteAsync(MasterConnection.Magic.ToArray());
+        var master = new MasterConnection(
+            connection,
+            services.GetRequiredService<Serializer>(),
+            services.GetRequiredService<TimeProvider>()
+        );
+        await master.ServeAsync(services.GetRequiredService<Node>);
+    }
+
+    private static bool StartsWithMagic(in ReadResult read)
     {
         Span<byte> start = stackalloc byte[MasterConnection.Magic.Length];
         if (read.Buffer.Length < start.Length)
@@ -140,26 +156,31 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         return start.SequenceEqual(MasterConnection.Magic);
     }
 
-    // Both calls can be repeated. Whatever is wrong with the connection, the other master must not leave the in-sync
-    // set for it.
-    private async Task<T> CallAsync<T>(Func<Task<T>> call, Func<Task<T>> callGrain)
+    // Repeats a failed call as a grain call, which is safe for both kinds of calls. Otherwise a problem of the
+    // connection alone would remove the other master from the in-sync set.
+    private async Task<T> CallWithFallbackAsync<T>(Func<Task<T>> callDirectly, Func<Task<T>> callGrain)
     {
-        Task<T>? direct = null;
+        Task<T>? directCall = null;
         try
         {
-            direct = call();
-            return await direct.WaitAsync(_patience, _time);
+            directCall = callDirectly();
+            return await directCall.WaitAsync(_directTimeout, _time);
         }
         catch (Exception)
         {
-            // Reports what is wrong with the request or the node. A late reply on the connection still counts.
-            Task<T> grain = callGrain();
-            Task<T> first = await Task.WhenAny(direct ?? grain, grain);
-            return await (first.IsCompletedSuccessfully ? first : grain);
+            // A late reply on the connection still counts. An error comes from the grain call, which names the cause.
+            Task<T> grainCall = callGrain();
+            Task<T> firstCompleted = await Task.WhenAny(directCall ?? grainCall, grainCall);
+            if (firstCompleted.IsCompletedSuccessfully)
+            {
+                return await firstCompleted;
+            }
+
+            return await grainCall;
         }
     }
 
-    // Returns null while there is no connection, and opens one.
+    // Returns the open connection. If there is none, returns null and begins to connect in the background.
     private MasterConnection? FindConnection(string master)
     {
         if (_members.Current.FindSilo(master) is not { } silo)
@@ -167,14 +188,14 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
             return null;
         }
 
-        if (_target?.Silo.Equals(silo) != true)
+        if (_target is null || !_target.Silo.Equals(silo))
         {
             _target?.Close("another node is the other master");
             _target = new Target(master, silo);
         }
 
         MasterConnection? connection = _target.Connection;
-        if (connection?.WaitingSince is { } since && _time.GetElapsedTime(since) >= _patience)
+        if (connection?.WaitingSince is { } since && _time.GetElapsedTime(since) >= _directTimeout)
         {
             connection.Abort("the other master does not answer");
         }
@@ -184,14 +205,25 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
             return connection;
         }
 
-        if (!_target.IsConnecting && (_target.TriedAt is not { } tried || _time.GetElapsedTime(tried) > RetryPause))
+        if (ShouldConnect(_target))
         {
-            (_target.IsConnecting, _target.TriedAt) = (true, _time.GetTimestamp());
+            _target.IsConnecting = true;
+            _target.TriedAt = _time.GetTimestamp();
             Target target = _target;
             _ = Task.Run(() => ConnectAsync(target)); // replies must not wait for the node's scheduler
         }
 
         return null;
+    }
+
+    private bool ShouldConnect(Target target)
+    {
+        if (target.IsConnecting)
+        {
+            return false;
+        }
+
+        return target.TriedAt is not { } triedAt || _time.GetElapsedTime(triedAt) > RetryPause;
     }
 
     private async Task ConnectAsync(Target target)
@@ -201,12 +233,12 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
             using var timeout = new CancellationTokenSource(ConnectionGuard.Timeout, _time);
             await using ConnectionContext connection = await _sockets.ConnectAsync(target.Silo.Endpoint, timeout.Token);
             connection.Features.Set(target);
-            await _connect(connection);
+            await _pipeline(connection);
         }
         catch (Exception exception)
             when (exception is IOException or SocketException or OperationCanceledException or ObjectDisposedException)
         {
-            // Grain calls take its place until the next try. The guard has logged what the operator must know.
+            // Grain calls are used until the next attempt. ConnectionGuard has logged a failed handshake already.
         }
         catch (Exception exception)
         {
@@ -218,7 +250,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         }
     }
 
-    private async Task UseAsync(ConnectionContext connection)
+    private async Task UseConnectionAsync(ConnectionContext connection)
     {
         Target target = connection.Features.Get<Target>()!;
         await ExchangeMagicAsync(connection.Transport);
@@ -235,7 +267,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         using var timeout = new CancellationTokenSource(ConnectionGuard.Timeout, _time);
         await transport.Output.WriteAsync(MasterConnection.Magic.ToArray(), timeout.Token);
         ReadResult read = await transport.Input.ReadAtLeastAsync(MasterConnection.Magic.Length, timeout.Token);
-        if (!IsMagic(read))
+        if (!StartsWithMagic(read))
         {
             throw new IOException("the other end does not serve masters");
         }
@@ -267,17 +299,17 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
 
         public MasterConnection? Connection => _connection;
 
-        /// <summary>Whether a connection is open or being opened.</summary>
+        /// <summary>True if a connection is open or being opened.</summary>
         public bool IsConnecting
         {
             get => _isConnecting;
             set => _isConnecting = value;
         }
 
-        /// <summary>When the last try began. Node scheduler only.</summary>
+        /// <summary>The timestamp of the last attempt to connect. Node scheduler only.</summary>
         public long? TriedAt { get; set; }
 
-        /// <summary>Makes a connection the one for calls, unless none is wanted any more.</summary>
+        /// <summary>Uses the connection for further calls. Returns false if the target was closed meanwhile.</summary>
         public bool TryOpen(MasterConnection connection)
         {
             lock (_lock)

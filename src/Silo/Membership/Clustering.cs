@@ -10,18 +10,18 @@ using Diststore.Silo.Voters;
 namespace Diststore.Silo.Membership;
 
 /// <summary>
-/// The register of the voters, which has the membership and the masters' view. All nodes of the process share it.
+/// Gives access to the cluster metadata: the membership and the masters' view. All nodes of the process share it.
 /// </summary>
-internal abstract class Clustering(MetadataClient register, Func<string?>? voter = null) : IAsyncDisposable
+internal abstract class Clustering(MetadataClient metadata, Func<string?>? voterAddress = null) : IAsyncDisposable
 {
     /// <summary>The voters that this process sees; none if it runs the whole cluster. Thread-safe.</summary>
     public virtual VoterReport Voters => VoterReport.None;
 
     /// <summary>The nodes that are down, and the names of the voters.</summary>
-    public Roster Roster { get; } = new(voter);
+    public Roster Roster { get; } = new(voterAddress);
 
     /// <summary>The masters' view.</summary>
-    protected MetadataViewStorage Views { get; } = new(register, TimeProvider.System);
+    protected MetadataViewStorage Views { get; } = new(metadata, TimeProvider.System);
 
     /// <summary>Starts the voter of this process.</summary>
     /// <param name="settings">The settings.</param>
@@ -32,10 +32,15 @@ internal abstract class Clustering(MetadataClient register, Func<string?>? voter
         SiloSettings settings,
         ILoggerFactory loggers,
         EventRecorder? events = null
-    ) =>
-        settings.Cluster.Join.Count == 0
-            ? new LoneCluster(loggers)
-            : await VotersCluster.StartAsync(settings, loggers, events);
+    )
+    {
+        if (settings.Cluster.Join.Count == 0)
+        {
+            return new LoneCluster(loggers);
+        }
+
+        return await VotersCluster.StartAsync(settings, loggers, events);
+    }
 
     /// <summary>Waits until membership and view can be read, before the first node starts.</summary>
     /// <param name="storeId">The store of the first node.</param>
@@ -47,7 +52,7 @@ internal abstract class Clustering(MetadataClient register, Func<string?>? voter
     public void Configure(ISiloBuilder silo)
     {
         silo.Services.AddSingleton<IMembershipTable>(services => new MetadataMembershipTable(
-            register,
+            metadata,
             () => services.GetService<Node>()?.Id.StoreId ?? Guid.Empty,
             services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping,
             Roster

@@ -5,8 +5,8 @@ using Orleans.Configuration;
 namespace Diststore.Silo.Membership;
 
 /// <summary>
-/// The identity of this silo. Orleans derives the generation of an endpoint from the clock. After a run with its clock
-/// in the future, a node could not join again. Here the generation is also above all that the membership table has.
+/// The identity of this silo. Orleans derives a silo's generation from the clock, so a node that once ran with its
+/// clock in the future could not join again. This class also keeps the generation above those in the membership table.
 /// </summary>
 internal sealed class LocalSilo : ILocalSiloDetails
 {
@@ -20,14 +20,9 @@ internal sealed class LocalSilo : ILocalSiloDetails
         DnsHostName = Dns.GetHostName();
         EndpointOptions own = endpoints.Value;
         Endpoint = new IPEndPoint(own.AdvertisedIPAddress!, own.SiloPort);
-        _address = new Lazy<SiloAddress>(() =>
-            SiloAddress.New(
-                Endpoint,
-                Math.Max(SiloAddress.AllocateNewGeneration(), Math.Min(_highestGeneration, int.MaxValue - 1) + 1)
-            )
-        );
-        GatewayAddress =
-            own.GatewayPort == 0 ? null! : SiloAddress.New(new IPEndPoint(Endpoint.Address, own.GatewayPort), 0);
+        _address = new Lazy<SiloAddress>(CreateAddress);
+        var gatewayEndpoint = new IPEndPoint(Endpoint.Address, own.GatewayPort);
+        GatewayAddress = own.GatewayPort == 0 ? null! : SiloAddress.New(gatewayEndpoint, 0);
     }
 
     public string Name { get; }
@@ -47,13 +42,20 @@ internal sealed class LocalSilo : ILocalSiloDetails
     /// <summary>Reads the former generations from the membership table. Call it before the silo starts.</summary>
     public async Task ObserveFormerIncarnationsAsync(IMembershipTable table)
     {
-        await table.InitializeMembershipTableAsync(true);
+        await table.InitializeMembershipTableAsync(tryInitTableVersion: true);
         MembershipTableData rows = await table.ReadAllAsync();
-        _highestGeneration = rows
-            .Members.Select(static row => row.Item1.SiloAddress)
+        IEnumerable<SiloAddress> addresses = rows.Members.Select(static row => row.Item1.SiloAddress);
+        _highestGeneration = addresses
             .Where(address => address.Endpoint.Equals(Endpoint))
             .Select(static address => address.Generation)
             .DefaultIfEmpty()
             .Max();
+    }
+
+    private SiloAddress CreateAddress()
+    {
+        int fromClock = SiloAddress.AllocateNewGeneration();
+        int fromTable = _highestGeneration == int.MaxValue ? int.MaxValue : _highestGeneration + 1;
+        return SiloAddress.New(Endpoint, Math.Max(fromClock, fromTable));
     }
 }

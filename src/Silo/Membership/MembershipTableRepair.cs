@@ -19,12 +19,14 @@ internal sealed partial class MembershipTableRepair(
     /// <summary>The limit for waiting for the rows of other silos, which may have died.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(15);
 
-    /// <summary>The limit of version steps to catch up. Each start of a silo takes about five.</summary>
+    /// <summary>
+    /// The limit of increments by which the repair raises the version. Each start of a silo has added about five.
+    /// </summary>
     public const int MaxSteps = 1_000_000;
 
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(10);
 
-    private readonly DateTime _began = time.GetUtcNow().UtcDateTime;
+    private readonly DateTime _startTime = time.GetUtcNow().UtcDateTime;
     private long _lostAt; // when the loss was detected; 0 if the table is fine
     private readonly RetryLog _checks = new();
 
@@ -57,16 +59,10 @@ internal sealed partial class MembershipTableRepair(
     internal async Task CheckAsync()
     {
         MembershipTableData rows = await table.ReadAllAsync();
-        MembershipEntry? own = rows.TryGet(local.SiloAddress)?.Item1;
+        MembershipEntry? ownRow = rows.TryGet(local.SiloAddress)?.Item1;
         ClusterMembershipSnapshot known = membership.CurrentSnapshot;
         bool isActive = known.GetSiloStatus(local.SiloAddress) == SiloStatus.Active;
-
-        // After a loss, the new table can reach the version of the old one. Then it has other silos, and Orleans
-        // ignores it too. A newer table without this silo means that the silo was declared dead. Orleans handles that.
-        bool isLost =
-            rows.Version.Version < known.Version.Value
-            || (rows.Version.Version == known.Version.Value && !Live(known).ToHashSet().SetEquals(Live(rows)));
-        if (!isActive || !isLost)
+        if (!isActive || !IsLost(rows, known))
         {
             _lostAt = 0;
             if (rows.Version.Version > known.Version.Value)
@@ -83,10 +79,10 @@ internal sealed partial class MembershipTableRepair(
             LogLost(rows.Version.Version, known.Version.Value);
         }
 
-        if (own is null)
+        if (ownRow is null)
         {
             // If another silo was faster, the next check tries again.
-            await table.InsertRowAsync(OwnRow(), rows.Version.Next());
+            await table.InsertRowAsync(CreateOwnRow(), rows.Version.Next());
         }
         else if (ShouldRaiseVersion(rows, known))
         {
@@ -94,8 +90,21 @@ internal sealed partial class MembershipTableRepair(
         }
     }
 
-    // The same row that Orleans writes when a silo joins.
-    private MembershipEntry OwnRow() =>
+    private static bool IsLost(MembershipTableData rows, ClusterMembershipSnapshot known)
+    {
+        // After a loss, the new table can reach the version of the old one. Then it has other silos, and Orleans
+        // ignores it too.
+        if (rows.Version.Version == known.Version.Value)
+        {
+            return !ActiveSilos(known).ToHashSet().SetEquals(ActiveSilos(rows));
+        }
+
+        // A newer table without this silo means that the silo was declared dead. Orleans handles that.
+        return rows.Version.Version < known.Version.Value;
+    }
+
+    // Creates the same row that Orleans writes when a silo joins.
+    private MembershipEntry CreateOwnRow() =>
         new()
         {
             SiloAddress = local.SiloAddress,
@@ -105,28 +114,34 @@ internal sealed partial class MembershipTableRepair(
             ProxyPort = local.GatewayAddress?.Endpoint.Port ?? 0,
             RoleName = nameof(Diststore),
             SuspectTimes = [],
-            StartTime = _began,
+            StartTime = _startTime,
             IAmAliveTime = time.GetUtcNow().UtcDateTime,
         };
 
-    // The silo with the lowest address does it when all live silos have written their rows. After the timeout, any may.
+    // The silo with the lowest address raises the version when all live silos have written their rows. After the
+    // timeout, any silo may do it.
     private bool ShouldRaiseVersion(MembershipTableData rows, ClusterMembershipSnapshot known)
     {
-        SiloAddress[] live = [.. Live(known).Order()];
-        bool isLate = time.GetElapsedTime(_lostAt) > Timeout;
-        return isLate || (live[0].Equals(local.SiloAddress) && live.All(silo => rows.TryGet(silo) is not null));
+        if (time.GetElapsedTime(_lostAt) > Timeout)
+        {
+            return true;
+        }
+
+        SiloAddress[] silos = [.. ActiveSilos(known).Order()];
+        bool hasLowestAddress = silos[0].Equals(local.SiloAddress);
+        return hasLowestAddress && silos.All(silo => rows.TryGet(silo) is not null);
     }
 
-    private static IEnumerable<SiloAddress> Live(ClusterMembershipSnapshot known) =>
+    private static IEnumerable<SiloAddress> ActiveSilos(ClusterMembershipSnapshot known) =>
         known
             .Members.Values.Where(static member => member.Status == SiloStatus.Active)
             .Select(static member => member.SiloAddress);
 
-    private static IEnumerable<SiloAddress> Live(MembershipTableData rows) =>
-        rows
-            .Members.Select(static row => row.Item1)
-            .Where(static row => row.Status == SiloStatus.Active)
-            .Select(static row => row.SiloAddress);
+    private static IEnumerable<SiloAddress> ActiveSilos(MembershipTableData rows)
+    {
+        IEnumerable<MembershipEntry> entries = rows.Members.Select(static row => row.Item1);
+        return entries.Where(static row => row.Status == SiloStatus.Active).Select(static row => row.SiloAddress);
+    }
 
     private async Task RaiseVersionAsync(long known)
     {
@@ -135,7 +150,7 @@ internal sealed partial class MembershipTableRepair(
             MembershipTableData row = await table.ReadRowAsync(local.SiloAddress);
             if (row.TryGet(local.SiloAddress) is not { } own)
             {
-                return; // lost again
+                return; // the table was lost again
             }
 
             if (row.Version.Version > known)
@@ -145,7 +160,9 @@ internal sealed partial class MembershipTableRepair(
                 return;
             }
 
-            await table.UpdateRowAsync(own.Item1, own.Item2, row.Version.Next());
+            // Writing the row unchanged raises the table's version by one.
+            (MembershipEntry entry, string etag) = own;
+            await table.UpdateRowAsync(entry, etag, row.Version.Next());
         }
 
         throw new InvalidOperationException(
@@ -156,7 +173,8 @@ internal sealed partial class MembershipTableRepair(
     [LoggerMessage(
         EventId = 3101,
         Level = LogLevel.Warning,
-        Message = "The voters have lost the cluster membership: they have version {Version}, this node knows {Known}. The nodes restore it"
+        Message = "The voters have lost the cluster membership: they have version {Version}, this node knows {Known}. "
+            + "The nodes restore it"
     )]
     private partial void LogLost(int version, long known);
 

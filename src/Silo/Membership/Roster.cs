@@ -6,13 +6,13 @@ namespace Diststore.Silo.Membership;
 /// <summary>
 /// The nodes that are down and the names of the voters, from the last read of the membership table. Thread-safe.
 /// </summary>
-/// <param name="voter">Returns the address of this process as a voter, if it is one.</param>
-public sealed class Roster(Func<string?>? voter = null)
+/// <param name="voterAddress">Returns the address of this process as a voter, if it is one.</param>
+public sealed class Roster(Func<string?>? voterAddress = null)
 {
-    private volatile MembershipDocument _table = new(0, []);
+    private volatile MembershipDocument _table = MembershipDocument.Empty;
 
-    /// <summary>The address of this process as a voter. Its row in the table has it.</summary>
-    public string? Voter => voter?.Invoke();
+    /// <summary>The address of this process as a voter. The silo stores it in its row of the table.</summary>
+    public string? VoterAddress => voterAddress?.Invoke();
 
     /// <summary>The nodes that are down.</summary>
     public IReadOnlyList<DownNode> Down =>
@@ -23,18 +23,9 @@ public sealed class Roster(Func<string?>? voter = null)
     {
         ArgumentNullException.ThrowIfNull(report);
         MembershipRow[] rows = _table.Rows;
-        return report with
-        {
-            Voters =
-            [
-                .. report.Voters.Select(one =>
-                    one with
-                    {
-                        Name = rows.LastOrDefault(row => row.Role == one.Address)?.Name,
-                    }
-                ),
-            ],
-        };
+        return report with { Voters = [.. report.Voters.Select(voter => voter with { Name = NameAt(voter.Address) })] };
+
+        string? NameAt(string address) => rows.LastOrDefault(row => row.Role == address)?.Name;
     }
 
     internal void OnRead(MembershipDocument table) => _table = table;
@@ -42,25 +33,25 @@ public sealed class Roster(Func<string?>? voter = null)
 
 /// <summary>
 /// Reads the membership table when a silo has died. Orleans learns that from other silos, and reads the table only
-/// every few seconds. Meanwhile the node would be neither live nor down.
+/// every few seconds. Without this read, the node would be reported as neither live nor down until then.
 /// </summary>
 internal sealed class RosterRefresh(IMembershipTable table, IClusterMembershipService membership) : BackgroundService
 {
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        int known = 0;
-        await foreach (
-            ClusterMembershipSnapshot snapshot in membership.MembershipUpdates.WithCancellation(stoppingToken)
-        )
+        int previousDead = 0;
+        IAsyncEnumerable<ClusterMembershipSnapshot> updates = membership.MembershipUpdates;
+        await foreach (ClusterMembershipSnapshot snapshot in updates.WithCancellation(stoppingToken))
         {
             int dead = snapshot.Members.Values.Count(static member => member.Status == SiloStatus.Dead);
-            if (dead > known)
+            if (dead > previousDead)
             {
-                // If this fails, MembershipTableRepair reads the table again and logs why.
-                await ((Task)table.ReadAllAsync(stoppingToken)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                // The read updates the roster. If it fails, MembershipTableRepair reads the table again and logs why.
+                Task reading = table.ReadAllAsync(stoppingToken);
+                await reading.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
-            known = dead;
+            previousDead = dead;
         }
     }
 }

@@ -13,15 +13,16 @@ using Diststore.Storage.Files;
 
 namespace Diststore.Silo.Membership;
 
-/// <summary>A cluster of several processes. Those of Cluster:Join are the voters.</summary>
+/// <summary>A cluster of several processes. The processes that Cluster:Join lists are the voters.</summary>
 internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings settings)
-    : Clustering(voter.Register, () => voter.Report.Own ?? $"{settings.Voter.Endpoint}")
+    : Clustering(voter.Metadata, () => voter.Report.Own ?? $"{settings.Voter.Endpoint}")
 {
-    // What BeginWith has written, until the next start.
+    // BeginWith writes this file, and the next successful start deletes it.
     private const string FirstViewName = "first-view.json";
 
     // Masters report that they are alive, and store the committed position, at least once in this time.
-    private static readonly TimeSpan LookTime = DiststoreGrainsExtensions.AliveReportPeriod + TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan ObservationTime =
+        DiststoreGrainsExtensions.AliveReportPeriod + TimeSpan.FromSeconds(2);
 
     public override VoterReport Voters => Roster.WithNames(voter.Report);
 
@@ -31,11 +32,15 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         SiloSettings settings,
         ILoggerFactory loggers,
         EventRecorder? events
-    ) => new(await VoterProcess.StartAsync(settings.Voter, settings, loggers, events), settings);
+    )
+    {
+        VoterProcess process = await VoterProcess.StartAsync(settings.Voter, settings, loggers, events);
+        return new VotersCluster(process, settings);
+    }
 
     /// <summary>
-    /// Makes the next start of this node replace the masters' view. The voters keep it, and while all nodes are stopped
-    /// there is no majority of them.
+    /// Makes the next start of this node replace the masters' view. That cannot be done now, because it needs a
+    /// majority of the voters, and all nodes are stopped.
     /// </summary>
     public static void BeginWith(MasterView view, SiloSettings settings)
     {
@@ -45,13 +50,16 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
             Directory.CreateDirectory(settings.VoterPath);
             string file = Path.Combine(settings.VoterPath, FirstViewName);
 
-            // If this node has refused the last restore, the operator knows what the cluster had then.
-            Guid known =
-                File.Exists(file) && Read(file).Refused is var refused && refused != Guid.Empty
-                    ? refused
-                    : ReadKnown(settings.VoterPath);
-            Write(file, new FirstView(view, TimeProvider.System.GetUtcNow(), known));
-            return true;
+            // If this node has refused the last restore, its error has told the operator about the newer data. So a
+            // repeated restore may replace that view.
+            Guid knownTag = File.Exists(file) ? Read(file).Refused : Guid.Empty;
+            if (knownTag == Guid.Empty)
+            {
+                knownTag = ReadSavedViewTag(settings.VoterPath);
+            }
+
+            Write(file, new FirstView(view, TimeProvider.System.GetUtcNow(), knownTag));
+            return true; // Run needs a result
         });
     }
 
@@ -70,7 +78,7 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         {
             StoredView stored = await Views.ReadAsync();
 
-            // A lone voter was away, so nothing was elected without it.
+            // If this process is the only voter, the other nodes cannot have elected a master while it was stopped.
             if (voter.Report.Voters.Length != 1)
             {
                 onWaiting("a backup was restored here, so it looks for newer data on the other nodes");
@@ -88,7 +96,8 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         File.Delete(file);
     }
 
-    // The backup may have been forgotten here while the others went on. Returns the view that was checked.
+    // The other nodes may have kept running while this restored node was stopped. Throws if they have newer data.
+    // Otherwise returns the view that was checked.
     private async Task<StoredView> RefuseNewerDataAsync(
         FirstView first,
         string file,
@@ -96,32 +105,47 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         CancellationToken stop
     )
     {
-        SignsOfLife signs = await voter.Register.GetSignsAsync();
-        await Task.Delay(LookTime, TimeProvider.System, stop);
-        Guid tag = (await voter.Register.GetAsync()).View.Tag;
+        SignsOfLife signsBefore = await voter.Metadata.GetSignsAsync();
+        await Task.Delay(ObservationTime, TimeProvider.System, stop);
+        MetadataValue metadata = await voter.Metadata.GetAsync();
+        Guid tag = metadata.View.Tag;
         StoredView stored = await Views.ReadAsync();
-        string? newer =
-            stored.Committed is null ? null
-            : before.View?.Primary != stored.View?.Primary ? $"{stored.View?.Primary.Name} was elected just now"
-            : await FindLiveMasterAsync(signs, stored.View) is { } master
-                ? $"the master {master.Name} runs with its data"
-            : tag != first.Known && stored.Committed.At > first.Restored
-                ? $"its last write is from {stored.Committed.At.UtcDateTime:u}"
-            : null;
-        if (newer is null)
+        if (stored.Committed is null)
         {
             return stored;
         }
 
-        Write(file, first with { Refused = tag });
-        throw new ConfigurationException(
-            $"A backup was restored here, but the cluster has newer data: {newer}. To keep that, run 'diststore restore --empty' here and "
-                + "start this node, which then copies it. To lose it and use the backup, stop all nodes, run 'diststore restore --source "
-                + $"{settings.Node.Name}' here and 'diststore restore --empty' on all others, then start all."
-        );
+        if (before.View?.Primary != stored.View?.Primary)
+        {
+            throw RecordRefusal($"{stored.View?.Primary.Name} was elected just now");
+        }
+
+        if (await FindLiveMasterAsync(signsBefore, stored.View) is { } master)
+        {
+            throw RecordRefusal($"the master {master.Name} runs with its data");
+        }
+
+        if (tag != first.Known && stored.Committed.At > first.Restored)
+        {
+            throw RecordRefusal($"its last write is from {stored.Committed.At.UtcDateTime:u}");
+        }
+
+        return stored;
+
+        ConfigurationException RecordRefusal(string reason)
+        {
+            Write(file, first with { Refused = tag });
+            return new ConfigurationException(
+                $"A backup was restored here, but the cluster has newer data: {reason}. "
+                    + "To keep that, run 'diststore restore --empty' here and start this node, which then copies it. "
+                    + "To lose it and use the backup, stop all nodes, "
+                    + $"run 'diststore restore --source {settings.Node.Name}' here "
+                    + "and 'diststore restore --empty' on all others, then start all."
+            );
+        }
     }
 
-    // A power loss must leave the former file or the new one. The node cannot start with a part of it.
+    // Replaces the file atomically. Otherwise a power loss could leave a partial file, and the node could not start.
     private static void Write(string file, FirstView first)
     {
         using (FileStream next = File.Create(file + ".new"))
@@ -137,7 +161,7 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         JsonSerializer.Deserialize(File.ReadAllText(file), FirstViewJson.Default.FirstView)!;
 
     // Returns the tag of the view that this node's voter had when it stopped; empty if there is none.
-    private static Guid ReadKnown(string path)
+    private static Guid ReadSavedViewTag(string path)
     {
         try
         {
@@ -146,24 +170,25 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         }
         catch (Exception exception) when (exception is IOException or InvalidDataException)
         {
-            return Guid.Empty; // the node says at its start what to do
+            return Guid.Empty; // the node's next start reports the problem
         }
     }
 
-    // Compares what each node reports, not clocks: a node that has reported again since then is alive.
+    // A master is alive if it has sent a new report. Times are not compared, because the clocks may be wrong.
     private async Task<MasterId?> FindLiveMasterAsync(SignsOfLife before, MasterView? view)
     {
-        SignOfLife[] live = [.. (await voter.Register.GetSignsAsync()).Latest.Except(before.Latest)];
-        return view?.InSyncSet.FirstOrDefault(master => live.Any(sign => sign.StoreId == master.StoreId));
+        SignsOfLife now = await voter.Metadata.GetSignsAsync();
+        SignOfLife[] newReports = [.. now.Latest.Except(before.Latest)];
+        return view?.InSyncSet.FirstOrDefault(master => newReports.Any(sign => sign.StoreId == master.StoreId));
     }
 
     public override ValueTask DisposeAsync() => voter.DisposeAsync();
 
-    /// <summary>What a restore leaves for the next start.</summary>
+    /// <summary>The content of the file that a restore leaves for the next start.</summary>
     /// <param name="View">The view with the restored store as the only master.</param>
-    /// <param name="Restored">When the store was restored.</param>
+    /// <param name="Restored">The time of the restore.</param>
     /// <param name="Known">
-    /// The tag of the former view, if this node's voter knew the last one. Nothing is newer while it stays.
+    /// The tag of the view that the restore may replace. While the voters have this tag, no later write was recorded.
     /// </param>
     /// <param name="Refused">The tag of the view that a start found to have newer data.</param>
     private sealed record FirstView(MasterView View, DateTimeOffset Restored, Guid Known, Guid Refused = default);

@@ -23,8 +23,11 @@ internal sealed class DatagramInstruments : IDisposable
         _failed = _meter.CreateCounter<long>("diststore.datagrams.failed", "{error}", "Socket errors.");
     }
 
-    public void Dropped(bool unknownSender) =>
-        _dropped.Add(1, _node, new("reason", unknownSender ? "unknown-sender" : "too-long"));
+    public void Dropped(bool unknownSender)
+    {
+        var reason = new KeyValuePair<string, object?>("reason", unknownSender ? "unknown-sender" : "too-long");
+        _dropped.Add(1, _node, reason);
+    }
 
     public void Failed() => _failed.Add(1, _node);
 

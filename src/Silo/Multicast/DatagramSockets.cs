@@ -60,7 +60,8 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
             socket.ReceiveBufferSize = ReceiveBufferBytes;
 
             // Bound to the group address, the socket receives no unicast. Windows does not support that.
-            socket.Bind(new IPEndPoint(OperatingSystem.IsWindows() ? IPAddress.Any : group.Address, group.Port));
+            IPAddress boundAddress = OperatingSystem.IsWindows() ? IPAddress.Any : group.Address;
+            socket.Bind(new IPEndPoint(boundAddress, group.Port));
             var membership = new MulticastOption(group.Address, address);
             socket.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.AddMembership, membership);
             return socket;
@@ -100,13 +101,23 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
 
     /// <summary>
     /// Passes every datagram of another live node to <paramref name="handler"/>, which must not block. Each socket has
-    /// its own thread, because the thread pool would wake two or three for each query.
+    /// its own thread, because the thread pool would wake two or three threads for each query.
     /// </summary>
-    public Task ReceiveAsync(DatagramHandler handler, CancellationToken cancellationToken) =>
-        Task.WhenAll(
-            _own is null ? Task.CompletedTask : StartReceiving(_own, handler, cancellationToken),
-            _group is null ? Task.CompletedTask : StartReceiving(_group, handler, cancellationToken)
-        );
+    public Task ReceiveAsync(DatagramHandler handler, CancellationToken cancellationToken)
+    {
+        var receivers = new List<Task>();
+        if (_own is not null)
+        {
+            receivers.Add(StartReceiving(_own, handler, cancellationToken));
+        }
+
+        if (_group is not null)
+        {
+            receivers.Add(StartReceiving(_group, handler, cancellationToken));
+        }
+
+        return Task.WhenAll(receivers);
+    }
 
     public void Dispose()
     {
@@ -120,8 +131,9 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     private Task StartReceiving(Socket socket, DatagramHandler handler, CancellationToken cancellationToken)
     {
         var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        cancellationToken.UnsafeRegister(static ended => ((TaskCompletionSource)ended!).TrySetResult(), ended);
-        new Thread(Run) { IsBackground = true, Name = $"datagrams {settings.Name}" }.Start();
+        cancellationToken.UnsafeRegister(_ => ended.TrySetResult(), state: null);
+        var thread = new Thread(Run) { IsBackground = true, Name = $"datagrams {settings.Name}" };
+        thread.Start();
         return ended.Task;
 
         void Run()
@@ -153,7 +165,7 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
                     Dispatch(buffer[..length], from, handler);
                 }
             }
-            catch (Exception exception) when (_isDisposed && exception is SocketException or ObjectDisposedException)
+            catch (Exception exception) when (_isDisposed && exception is (SocketException or ObjectDisposedException))
             {
                 return;
             }
@@ -172,7 +184,7 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
         string? sender = current.FindSender(from);
         if (sender is null || datagram.Length > MaxDatagramBytes)
         {
-            _instruments.Dropped(sender is null);
+            _instruments.Dropped(unknownSender: sender is null);
         }
         else if (sender != current.Self)
         {

@@ -1,5 +1,4 @@
 using Diststore.Core.Nodes;
-using Microsoft.Extensions.Hosting;
 
 namespace Diststore.Silo.Multicast;
 

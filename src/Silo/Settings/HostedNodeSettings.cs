@@ -3,7 +3,7 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Silo.Settings;
 
-/// <summary>The settings of a node and of what connects it to this process, its silo and its disk.</summary>
+/// <summary>The settings of a node, together with those of its store and its UDP sockets.</summary>
 internal sealed record HostedNodeSettings
 {
     /// <summary>The settings of the node itself.</summary>
@@ -22,8 +22,8 @@ internal sealed record HostedNodeSettings
     public required long DataCacheBytes { get; init; }
 
     /// <summary>
-    /// Where the node sends and receives datagrams. The port must be that of the silo, by which other nodes know the
-    /// sender.
+    /// The endpoint for the node's datagrams. Its port must be the silo's port, because other nodes identify the sender
+    /// by it.
     /// </summary>
     public required IPEndPoint Endpoint { get; init; }
 

@@ -1,6 +1,5 @@
 using System.Globalization;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Model.Views;
 using Diststore.Silo.Hosting;
 using Diststore.Storage;
 using Diststore.Storage.Files;
@@ -16,53 +15,51 @@ internal static class NodeFolders
     public static string NameOf(int number) => string.Create(CultureInfo.InvariantCulture, $"{Prefix}{number}");
 
     /// <summary>
-    /// Returns the names of the nodes to start: the first <paramref name="count"/> ones. If an earlier run had more,
-    /// its masters come first, because only they have the data. There are more than <paramref name="count"/> then if
-    /// the masters need that.
+    /// Returns the names of the nodes to start, normally the first <paramref name="count"/> ones. If an earlier run had
+    /// more nodes, its masters are always included, because only they have the data. So the result can have more than
+    /// <paramref name="count"/> names.
     /// </summary>
     /// <param name="count">The value of <c>--nodes</c>.</param>
     /// <param name="settingsOf">Returns the settings of a node.</param>
     public static string[] Choose(int count, Func<string, SiloSettings> settingsOf)
     {
-        string[] first = [.. Enumerable.Range(1, count).Select(NameOf)];
-        SiloSettings[] stored =
-        [
-            .. Enumerable
-                .Range(1, SiloSettings.MaxNodes)
-                .Select(NameOf)
-                .Select(settingsOf)
-                .Where(static node => DataDirectory.ContainsStore(node.DataPath)),
-        ];
-        if (
-            stored.All(node => first.Contains(node.Node.Name))
-            || stored.Select(ReadState).MaxBy(static state => state?.View?.Epoch) is not { View: { } view }
-        )
+        string[] defaultNames = [.. Enumerable.Range(1, count).Select(NameOf)];
+        IEnumerable<SiloSettings> allNodes = Enumerable
+            .Range(1, SiloSettings.MaxNodes)
+            .Select(NameOf)
+            .Select(settingsOf);
+        SiloSettings[] nodesWithStore = [.. allNodes.Where(static node => DataDirectory.ContainsStore(node.DataPath))];
+        if (nodesWithStore.All(node => defaultNames.Contains(node.Node.Name)))
         {
-            return first;
+            return defaultNames;
         }
 
-        // The registry also waits for a learner, which may have joined the in-sync set.
-        string[] masters =
-        [
-            .. new[] { view.Primary, view.Other }.OfType<MasterId>().Select(static master => master.Name),
-        ];
-        return
-        [
-            .. masters
-                .Union(first)
-                .Take(Math.Max(count, masters.Length))
-                .OrderBy(static name => name.Length)
-                .ThenBy(static name => name),
-        ];
+        StoreState? newest = nodesWithStore.Select(ReadState).MaxBy(static state => state?.View?.Epoch);
+        if (newest?.View is not { } view)
+        {
+            return defaultNames;
+        }
+
+        // The other master is needed even as a learner. It may have joined the in-sync set, so the registry waits for
+        // it.
+        List<string> masters = [view.Primary.Name];
+        if (view.Other is { } other)
+        {
+            masters.Add(other.Name);
+        }
+
+        IEnumerable<string> chosen = masters.Union(defaultNames).Take(Math.Max(count, masters.Count));
+
+        // Shorter names come first, so that node-2 is before node-10.
+        return [.. chosen.OrderBy(static name => name.Length).ThenBy(static name => name)];
     }
 
     private static StoreState? ReadState(SiloSettings node)
     {
         try
         {
-            RocksStore store = RocksStore.Open(
-                NodeStore.OptionsOf(node.ToHostedSettings(), TimeProvider.System, logger: null)
-            );
+            RocksStoreOptions options = NodeStore.OptionsOf(node.ToHostedSettings(), TimeProvider.System, logger: null);
+            RocksStore store = RocksStore.Open(options);
             StoreState state = store.State;
             store.DisposeAsync().AsTask().Wait();
             return state;

@@ -14,7 +14,14 @@ internal sealed record StartupOptions(
     IConfiguration Configuration,
     OfflineRequest? Offline,
     string? Warning
-);
+)
+{
+    /// <summary>
+    /// The log level if the configuration sets none. Several nodes in one process are for trying Diststore, and their
+    /// logs would push the banner with its example commands off the screen.
+    /// </summary>
+    public LogLevel DefaultLogLevel => Nodes.Count > 1 ? LogLevel.Warning : LogLevel.Information;
+}
 
 /// <summary>Operations on backups, the data of a stopped node and the voters.</summary>
 internal enum OfflineAction
@@ -104,10 +111,15 @@ internal sealed class SiloCommand : DaemonCommand
     private static bool ChangesData(OfflineRequest? request) =>
         request?.Action is OfflineAction.Restore or OfflineAction.Source or OfflineAction.Empty;
 
-    private static int ParseNodes(string text) =>
-        int.TryParse(text, out int count) && count is >= 1 and <= SiloSettings.MaxNodes
-            ? count
-            : throw new ConfigurationException($"--nodes takes 1 to {SiloSettings.MaxNodes}.");
+    private static int ParseNodes(string text)
+    {
+        if (!int.TryParse(text, out int count) || count < 1 || count > SiloSettings.MaxNodes)
+        {
+            throw new ConfigurationException($"--nodes takes 1 to {SiloSettings.MaxNodes}.");
+        }
+
+        return count;
+    }
 
     private OfflineRequest? ReadRequest(ParseResult parsed)
     {
@@ -115,7 +127,8 @@ internal sealed class SiloCommand : DaemonCommand
         OfflineRequest? request = null;
         foreach ((OfflineAction action, Option option) in _operations)
         {
-            if (parsed.GetResult(option) is not { Implicit: false } given)
+            var given = parsed.GetResult(option);
+            if (given is null || given.Implicit)
             {
                 continue;
             }
@@ -127,7 +140,8 @@ internal sealed class SiloCommand : DaemonCommand
                 );
             }
 
-            request = new OfflineRequest(action, given.Tokens is [var value] ? value.Value : "", isDryRun);
+            string argument = given.Tokens.Count == 1 ? given.Tokens[0].Value : "";
+            request = new OfflineRequest(action, argument, isDryRun);
         }
 
         if (isDryRun && !ChangesData(request))

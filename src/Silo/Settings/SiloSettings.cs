@@ -17,7 +17,7 @@ internal sealed record SiloSettings : CommonSettings
     public const int MaxNodes = 32;
 
     private const string DataFolder = "data"; // relative to the working directory
-    private const int FirstTrialRedisPort = 6381;
+    private const int FirstTrialRedisPort = 6381; // the default of Redis:Port with --nodes
 
     public override NodeClusterOptions Cluster { get; } = new();
 
@@ -57,7 +57,8 @@ internal sealed record SiloSettings : CommonSettings
     public string? OpenPortsWarning =>
         HasClusterKey
             ? null
-            : $"there is no Diststore:Security:ClusterKey, so every program that reaches {Address}:{Silo.Port} can read and change all data.";
+            : "there is no Diststore:Security:ClusterKey, "
+                + $"so every program that reaches {Address}:{Silo.Port} can read and change all data.";
 
     /// <summary>Returns the settings of each node. <paramref name="count"/> is the value of <c>--nodes</c>.</summary>
     /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
@@ -67,7 +68,7 @@ internal sealed record SiloSettings : CommonSettings
         if (count is null)
         {
             settings.Load(configuration);
-            settings.CheckPorts(1);
+            settings.CheckPorts(nodes: 1);
             return [settings];
         }
 
@@ -78,7 +79,8 @@ internal sealed record SiloSettings : CommonSettings
             );
         }
 
-        // A trial has Redis ports beside its usual HTTP ports. With other ones, a second trial may run on this machine.
+        // With --nodes, the Redis ports are open by default. If the HTTP port is set, they stay closed, because a
+        // second process on this machine may use them.
         if (configuration["Diststore:Http:Port"] is null)
         {
             settings.Redis.Port = FirstTrialRedisPort;
@@ -87,7 +89,7 @@ internal sealed record SiloSettings : CommonSettings
 
         settings.Node.Name = NodeFolders.NameOf(1); // the host name may be invalid
         settings.Load(configuration);
-        string[] names = NodeFolders.Choose(count.Value, name => settings.ForNode(name, 0));
+        string[] names = NodeFolders.Choose(count.Value, name => settings.ForNode(name, index: 0));
         if (settings.Cluster.Join.Count > 0 && names.Length > 1)
         {
             throw new ConfigurationException(
@@ -140,7 +142,7 @@ internal sealed record SiloSettings : CommonSettings
             yield return "Node:Address takes the IPv4 address of this machine that other nodes can reach";
         }
 
-        if (ParseIPv4(Multicast.Group)?.GetAddressBytes() is not [>= 224 and <= 239, ..])
+        if (!IsMulticastAddress(Multicast.Group))
         {
             yield return "Multicast:Group takes an IPv4 multicast address, 224.0.0.0 to 239.255.255.255";
         }
@@ -152,7 +154,8 @@ internal sealed record SiloSettings : CommonSettings
 
         if (Http.Port == 0 || Https.Port == 0)
         {
-            yield return $"{(Http.Port == 0 ? "Http" : "Https")}:Port can be 0 on a gateway only";
+            string section = Http.Port == 0 ? "Http" : "Https";
+            yield return $"{section}:Port can be 0 on a gateway only";
         }
 
         if (Copies.MaxBytes.Bytes == 0)
@@ -177,11 +180,18 @@ internal sealed record SiloSettings : CommonSettings
         }
     }
 
-    // The parser of .NET also accepts "1" and "1.2", which are most likely mistakes.
-    private static IPAddress? ParseIPv4(string text) =>
-        IPAddress.TryParse(text, out IPAddress? address) && text.Count('.') == 3 && !text.Contains(':')
-            ? address
-            : null;
+    private static bool IsMulticastAddress(string text)
+    {
+        byte? firstByte = ParseIPv4(text)?.GetAddressBytes()[0];
+        return firstByte is >= 224 and <= 239;
+    }
+
+    private static IPAddress? ParseIPv4(string text)
+    {
+        // The parser of .NET also accepts "1" and "1.2", which are most likely mistakes.
+        bool hasFourParts = text.Count('.') == 3 && !text.Contains(':');
+        return hasFourParts && IPAddress.TryParse(text, out IPAddress? address) ? address : null;
+    }
 
     // Returns the settings of one of several nodes. Their ports are consecutive.
     private SiloSettings ForNode(string name, int index) =>
@@ -225,10 +235,16 @@ internal sealed record SiloSettings : CommonSettings
                 throw new ConfigurationException($"Diststore:{name} is too high for {nodes} nodes: each node adds 1.");
             }
 
-            if (ports.Find(other => other.Name != name && Math.Abs(other.Port - port) < nodes).Name is { } near)
+            foreach ((string otherName, int otherPort) in ports)
             {
-                string distance = nodes > 1 ? $" by at least {nodes}, the number of nodes" : "";
-                throw new ConfigurationException($"Diststore:{name} and Diststore:{near} must differ{distance}.");
+                bool overlaps = otherName != name && Math.Abs(otherPort - port) < nodes;
+                if (overlaps)
+                {
+                    string distance = nodes > 1 ? $" by at least {nodes}, the number of nodes" : "";
+                    throw new ConfigurationException(
+                        $"Diststore:{name} and Diststore:{otherName} must differ{distance}."
+                    );
+                }
             }
         }
     }

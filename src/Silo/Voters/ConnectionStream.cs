@@ -1,9 +1,8 @@
-using System.IO.Pipelines;
 using Microsoft.AspNetCore.Connections;
 
 namespace Diststore.Silo.Voters;
 
-/// <summary>A connection as the stream that an HTTP client needs.</summary>
+/// <summary>Wraps a connection in the <see cref="Stream"/> that an HTTP client needs.</summary>
 internal sealed class ConnectionStream(ConnectionContext connection) : Stream
 {
     private readonly Stream _input = connection.Transport.Input.AsStream();

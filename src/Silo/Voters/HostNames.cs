@@ -9,8 +9,8 @@ namespace Diststore.Silo.Voters;
 internal static class HostNames
 {
     /// <summary>
-    /// Refuses a name that leads to this machine and to others, as the name of a service does. Each node would take
-    /// itself for the voter.
+    /// Refuses a name that resolves to this machine and to others, as the name of a service does. Otherwise each node
+    /// would assume that it is this voter.
     /// </summary>
     /// <exception cref="ConfigurationException">There is such a name.</exception>
     public static async Task CheckAsync(IEnumerable<string> listed)
@@ -19,18 +19,20 @@ internal static class HostNames
         [
             .. NetworkInterface
                 .GetAllNetworkInterfaces()
-                .SelectMany(static card => card.GetIPProperties().UnicastAddresses)
-                .Select(static one => one.Address),
+                .SelectMany(static adapter => adapter.GetIPProperties().UnicastAddresses)
+                .Select(static unicast => unicast.Address),
         ];
-        await Task.WhenAll(listed.Select(static entry => entry[..entry.LastIndexOf(':')]).Select(CheckOneAsync));
+        IEnumerable<string> hosts = listed.Select(static entry => entry[..entry.LastIndexOf(':')]);
+        await Task.WhenAll(hosts.Select(CheckHostAsync));
 
-        async Task CheckOneAsync(string host)
+        async Task CheckHostAsync(string host)
         {
             IPAddress[] found = await ResolveAsync(host);
             if (found.Any(IsLocal) && !found.All(IsLocal))
             {
+                string addresses = string.Join(", ", found.AsEnumerable());
                 throw new ConfigurationException(
-                    $"Diststore:Cluster:Join has {host}, which names several machines: {string.Join(", ", found.AsEnumerable())}. Name each voter."
+                    $"Diststore:Cluster:Join has {host}, which names several machines: {addresses}. Name each voter."
                 );
             }
         }
@@ -46,7 +48,7 @@ internal static class HostNames
         }
         catch (SocketException)
         {
-            return []; // it may be known later
+            return []; // the name may resolve later
         }
     }
 }

@@ -1,6 +1,5 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Paxos;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.Silo.Voters;
 
@@ -14,25 +13,25 @@ public sealed class LoneVoter : IVoterTransport, IVoterStorage
 
     private readonly LocalVoter _voter;
 
-    /// <summary>Creates a voter without a register.</summary>
+    /// <summary>Creates a voter that has no cluster metadata yet.</summary>
     public LoneVoter(ILoggerFactory loggers)
     {
         ArgumentNullException.ThrowIfNull(loggers);
         var context = new VoterContext(
             Address,
             [Address],
-            this,
-            this,
+            this, // the transport
+            this, // the storage
             TimeProvider.System,
             new Random(),
             loggers.CreateLogger<Voter>()
         );
         _voter = new LocalVoter(new Voter(context, state: null), new NodeScheduler());
-        Register = new MetadataClient(this, static () => [Address], TimeProvider.System);
+        Metadata = new MetadataClient(this, static () => [Address], TimeProvider.System);
     }
 
-    /// <summary>The register.</summary>
-    public MetadataClient Register { get; }
+    /// <summary>The client for the cluster metadata.</summary>
+    public MetadataClient Metadata { get; }
 
     /// <inheritdoc/>
     public IVoter At(string address) => _voter;

@@ -6,26 +6,26 @@ using Diststore.Silo.Membership;
 namespace Diststore.Silo.Voters;
 
 /// <summary>
-/// Orleans' membership table as a document of the register. Its tag is the ETag of the table and of all rows: each
-/// change of a row changes the table's version anyway.
+/// Stores Orleans' membership table as a document of the cluster metadata. The document's tag is the ETag of the table
+/// and of all rows, because each change of a row changes the table's version anyway.
 /// </summary>
-/// <param name="register">The register.</param>
+/// <param name="metadata">The client for the cluster metadata.</param>
 /// <param name="storeId">Returns the id of this node's store.</param>
 /// <param name="stopping">Cancelled when this silo begins to stop.</param>
 /// <param name="roster">Receives each table that is read.</param>
 public sealed class MetadataMembershipTable(
-    MetadataClient register,
+    MetadataClient metadata,
     Func<Guid> storeId,
     CancellationToken stopping,
     Roster? roster = null
 ) : IMembershipTable
 {
-    // The last nodes of a cluster stop without a majority. Orleans would try to sign off until the time for the stop is
-    // over.
+    // The last nodes of a cluster stop without a majority of the voters. Without this limit, Orleans would try to
+    // update their rows until the shutdown timeout.
     private static readonly TimeSpan SignOffTimeout = TimeSpan.FromSeconds(1);
 
-    private volatile MembershipTableData? _last;
-    private volatile bool _isAlone;
+    private volatile MembershipTableData? _lastRead;
+    private volatile bool _hasLostVoters; // set only while the silo stops
 
     /// <inheritdoc/>
     /// <remarks>
@@ -34,32 +34,34 @@ public sealed class MetadataMembershipTable(
     public Task InitializeMembershipTable(bool tryInitTableVersion) => Task.CompletedTask;
 
     /// <inheritdoc/>
-    public Task DeleteMembershipTableEntries(string clusterId) =>
-        ReplaceAsync(static _ => new MembershipDocument(0, []));
+    public Task DeleteMembershipTableEntries(string clusterId) => EditAsync(static _ => MembershipDocument.Empty);
 
     /// <inheritdoc/>
     public Task CleanupDefunctSiloEntries(DateTimeOffset beforeDate) =>
-        ReplaceAsync(document =>
+        EditAsync(document =>
         {
             MembershipRow[] down = [.. document.FindDown(DateTime.UtcNow)];
-            MembershipRow[] kept =
-            [
-                .. document.Rows.Where(row =>
-                    row.Status != SiloStatus.Dead || row.LastAlive >= beforeDate.UtcDateTime || down.Contains(row)
-                ),
-            ];
-            return kept.Length < document.Rows.Length ? document with { Rows = kept } : null;
+            MembershipRow[] remaining = [.. document.Rows.Where(row => !IsDefunct(row))];
+            return remaining.Length < document.Rows.Length ? document with { Rows = remaining } : null;
+
+            bool IsDefunct(MembershipRow row) =>
+                row.Status == SiloStatus.Dead && row.LastAlive < beforeDate.UtcDateTime && !down.Contains(row);
         });
 
     /// <summary>Removes the rows of a node that is down. Returns false if there is no such node.</summary>
     public async Task<bool> ForgetAsync(string node)
     {
         bool wasDown = false;
-        await ReplaceAsync(document =>
+        await EditAsync(document =>
         {
             bool isDown = document.FindDown(DateTime.UtcNow).Any(row => row.Name == node);
-            wasDown |= isDown;
-            return isDown ? document with { Rows = [.. document.Rows.Where(row => row.Name != node)] } : null;
+            if (!isDown)
+            {
+                return null;
+            }
+
+            wasDown = true;
+            return document with { Rows = [.. document.Rows.Where(row => row.Name != node)] };
         });
         return wasDown;
     }
@@ -69,135 +71,197 @@ public sealed class MetadataMembershipTable(
         await ReadAsync(row => row.Silo == key.ToParsableString());
 
     /// <inheritdoc/>
-    public async Task<MembershipTableData> ReadAll() =>
-        _last = await UnlessAloneAsync(() => ReadAsync(static _ => true), _last);
+    public async Task<MembershipTableData> ReadAll()
+    {
+        MembershipTableData table = await CallWithFallbackAsync(() => ReadAsync(static _ => true), fallback: _lastRead);
+        _lastRead = table;
+        return table;
+    }
 
     /// <inheritdoc/>
     public Task<bool> InsertRow(MembershipEntry entry, TableVersion tableVersion) =>
-        WriteAsync(entry, tableVersion, isNew: true);
+        WriteAsync(entry, tableVersion, isInsert: true);
 
     /// <inheritdoc/>
-    public Task<bool> UpdateRow(MembershipEntry entry, string etag, TableVersion tableVersion) =>
-        etag != tableVersion.VersionEtag
-            ? Task.FromResult(false)
-            : UnlessAloneAsync(() => WriteAsync(entry, tableVersion, isNew: false), true);
+    public Task<bool> UpdateRow(MembershipEntry entry, string etag, TableVersion tableVersion)
+    {
+        if (etag != tableVersion.VersionEtag)
+        {
+            return Task.FromResult(false);
+        }
+
+        return CallWithFallbackAsync(() => WriteAsync(entry, tableVersion, isInsert: false), fallback: true);
+    }
 
     /// <inheritdoc/>
     public Task UpdateIAmAlive(MembershipEntry entry)
     {
         ArgumentNullException.ThrowIfNull(entry);
-        return register.ReportAliveAsync(
-            new SignOfLife(entry.SiloAddress.ToParsableString(), entry.IAmAliveTime, storeId())
-        );
+        var sign = new SignOfLife(entry.SiloAddress.ToParsableString(), entry.IAmAliveTime, storeId());
+        return metadata.ReportAliveAsync(sign);
     }
 
-    private async Task<T> UnlessAloneAsync<T>(Func<Task<T>> call, T? alone)
+    // Returns the fallback, if there is one, when the silo is stopping and the voters do not answer in time.
+    private async Task<T> CallWithFallbackAsync<T>(Func<Task<T>> call, T? fallback)
     {
-        if (!stopping.IsCancellationRequested || alone is null)
+        if (!stopping.IsCancellationRequested || fallback is null)
         {
             return await call();
         }
 
+        if (_hasLostVoters)
+        {
+            return fallback;
+        }
+
         try
         {
-            return _isAlone ? alone : await call().WaitAsync(SignOffTimeout, CancellationToken.None);
+            return await call().WaitAsync(SignOffTimeout, CancellationToken.None);
         }
         catch (Exception exception) when (exception is TimeoutException or MetadataUnavailableException)
         {
-            _isAlone = true;
-            return alone;
+            _hasLostVoters = true;
+            return fallback;
         }
     }
 
     private static MembershipDocument Parse(MetadataDocument document) =>
         document.Content.Length == 0
-            ? new MembershipDocument(0, [])
+            ? MembershipDocument.Empty
             : JsonSerializer.Deserialize(document.Content, VoterJson.Default.MembershipDocument)!;
+
+    private static string ETagOf(MetadataDocument document) => $"{document.Tag:N}";
 
     private async Task<MembershipTableData> ReadAsync(Func<MembershipRow, bool> isWanted)
     {
-        MetadataDocument stored = (await register.GetAsync()).Membership;
+        MetadataDocument stored = (await metadata.GetAsync()).Membership;
         MembershipDocument document = Parse(stored);
         roster?.OnRead(document);
-        SignsOfLife signs = await register.GetSignsAsync();
-        Dictionary<string, DateTime> alive = signs.Latest.ToDictionary(
+        SignsOfLife signs = await metadata.GetSignsAsync();
+        Dictionary<string, DateTime> reportTimes = signs.Latest.ToDictionary(
             static sign => sign.Member,
             static sign => sign.Time
         );
-        string tag = $"{stored.Tag:N}";
+        string etag = ETagOf(stored);
         return new MembershipTableData(
-            [.. document.Rows.Where(isWanted).Select(row => Tuple.Create(row.ToEntry(AliveAt(row)), tag))],
-            new TableVersion(document.Version, tag)
+            [.. document.Rows.Where(isWanted).Select(row => Tuple.Create(row.ToEntry(LastAliveOf(row)), etag))],
+            new TableVersion(document.Version, etag)
         );
 
-        // If the voters have started just now, the signs of some members may still come. If there are none at all,
-        // everything starts.
-        DateTime AliveAt(MembershipRow row) =>
-            alive.GetValueOrDefault(row.Silo, alive.Count == 0 || row.Alive > signs.Since ? row.Alive : signs.Since);
+        DateTime LastAliveOf(MembershipRow row)
+        {
+            if (reportTimes.TryGetValue(row.Silo, out DateTime reportedAt))
+            {
+                return reportedAt;
+            }
+
+            // If no silo has reported, the whole cluster is starting.
+            if (reportTimes.Count == 0)
+            {
+                return row.Alive;
+            }
+
+            // The silo may have reported just before the voter started, so it counts as alive at that time.
+            return row.Alive > signs.Since ? row.Alive : signs.Since;
+        }
     }
 
-    private async Task<bool> WriteAsync(MembershipEntry entry, TableVersion version, bool isNew)
+    private async Task<bool> WriteAsync(MembershipEntry entry, TableVersion version, bool isInsert)
     {
-        MetadataDocument stored = (await register.GetAsync()).Membership;
+        MetadataDocument stored = (await metadata.GetAsync()).Membership;
         MembershipDocument document = Parse(stored);
         var row = MembershipRow.Of(entry);
-        row = row with
+
+        // Orleans sets Stopping only if a silo ends without an orderly shutdown. Later writes of the row keep the mark.
+        bool hadFailed = document.Rows.Any(former => former.Silo == row.Silo && former.HasFailed);
+        row = row with { HasFailed = hadFailed || row.Status == SiloStatus.Stopping };
+
+        // A silo inserts only its own row, so the voter of this process belongs to that row.
+        if (isInsert && roster?.VoterAddress is { } voterAddress)
         {
-            HasFailed =
-                row.Status == SiloStatus.Stopping
-                || document.Rows.Any(former => former.Silo == row.Silo && former.HasFailed),
-        };
-        row = isNew && roster?.Voter is { } voter ? row with { Role = voter } : row; // a silo inserts only its own row
+            row = row with { Role = voterAddress };
+        }
+
+        if (ETagOf(stored) != version.VersionEtag)
+        {
+            return false;
+        }
+
+        // An insert requires that the row is missing, and an update that it exists.
         MembershipRow[] others = [.. document.Rows.Where(other => other.Silo != row.Silo)];
-        return $"{stored.Tag:N}" == version.VersionEtag
-            && others.Length == document.Rows.Length == isNew
-            && await TryReplaceAsync(stored, new MembershipDocument(version.Version, [.. others, row]))
-                == ChangeOutcome.Done;
-    }
-
-    // An edit that returns null changes nothing.
-    private async Task ReplaceAsync(Func<MembershipDocument, MembershipDocument?> edit)
-    {
-        MetadataDocument stored;
-        do
+        bool isMissing = others.Length == document.Rows.Length;
+        if (isMissing != isInsert)
         {
-            stored = (await register.GetAsync()).Membership;
-        } while (edit(Parse(stored)) is { } next && await TryReplaceAsync(stored, next) != ChangeOutcome.Done);
+            return false;
+        }
+
+        return await TryReplaceAsync(stored, new MembershipDocument(version.Version, [.. others, row]));
     }
 
-    private async Task<ChangeOutcome> TryReplaceAsync(MetadataDocument stored, MembershipDocument next)
+    // Reads, edits and replaces the document, and repeats that after a conflict. If the edit returns null, nothing
+    // changes.
+    private async Task EditAsync(Func<MembershipDocument, MembershipDocument?> edit)
+    {
+        while (true)
+        {
+            MetadataDocument stored = (await metadata.GetAsync()).Membership;
+            MembershipDocument? edited = edit(Parse(stored));
+            if (edited is null)
+            {
+                return;
+            }
+
+            if (await TryReplaceAsync(stored, edited))
+            {
+                return;
+            }
+        }
+    }
+
+    private async Task<bool> TryReplaceAsync(MetadataDocument stored, MembershipDocument next)
     {
         byte[] content = JsonSerializer.SerializeToUtf8Bytes(next, VoterJson.Default.MembershipDocument);
-        return (
-            await register.ChangeAsync(new DocumentChange(Guid.NewGuid(), DocumentKind.Membership, stored.Tag, content))
-        ).Outcome;
+        var change = new DocumentChange(Guid.NewGuid(), DocumentKind.Membership, stored.Tag, content);
+        ChangeReply reply = await metadata.ChangeAsync(change);
+        return reply.Outcome == ChangeOutcome.Done;
     }
 }
 
 /// <summary>The content of the membership document.</summary>
 internal sealed record MembershipDocument(int Version, MembershipRow[] Rows)
 {
-    /// <summary>The most nodes that count as down. Their rows stay in the table, whose size is limited.</summary>
+    /// <summary>The limit of nodes that count as down. Their rows stay in the table, whose size is limited.</summary>
     public const int MaxDownNodes = 200;
+
+    public static readonly MembershipDocument Empty = new(Version: 0, Rows: []);
 
     private static readonly TimeSpan MaxDownTime = TimeSpan.FromDays(1);
 
-    /// <summary>
-    /// Returns the last row of each node that failed or was declared dead within a day. A silo that leaves votes for
-    /// its own death.
-    /// </summary>
-    public IEnumerable<MembershipRow> FindDown(DateTime now) =>
-        Rows.Where(static row => row.Status != SiloStatus.Joining) // such a row stays for ever if its process is killed
+    /// <summary>Returns the last row of each node that failed or was declared dead within a day.</summary>
+    public IEnumerable<MembershipRow> FindDown(DateTime now)
+    {
+        // If a process is killed while it joins, its row has the status Joining for ever.
+        IEnumerable<MembershipRow> joined = Rows.Where(static row => row.Status != SiloStatus.Joining);
+
+        // The rows are in the order in which they were written. Their times may come from a wrong clock.
+        IEnumerable<MembershipRow> lastRowsOfDeadNodes = joined
             .GroupBy(static row => row.Name)
             .Where(static rows => rows.All(static row => row.Status == SiloStatus.Dead))
-            .Select(static rows => rows.Last()) // the one that was written last; its clock may be wrong
+            .Select(static rows => rows.Last());
+
+        return lastRowsOfDeadNodes
             .Where(row => row.Votes.Length > 0 && now - row.DeadSince < MaxDownTime)
-            .Where(static row => row.HasFailed || row.Votes.All(vote => vote.Silo != row.Silo))
+            .Where(static row => !HasLeftInOrder(row))
             .OrderBy(static row => row.DeadSince)
             .TakeLast(MaxDownNodes);
+    }
+
+    // A silo that leaves the cluster votes for its own death.
+    private static bool HasLeftInOrder(MembershipRow row) =>
+        !row.HasFailed && row.Votes.Any(vote => vote.Silo == row.Silo);
 }
 
-/// <summary>The row of a silo. <c>Role</c> has the address of its voter.</summary>
+/// <summary>The row of a silo. <c>Role</c> holds the address of its voter.</summary>
 internal sealed record MembershipRow(
     string Silo,
     SiloStatus Status,
@@ -214,15 +278,22 @@ internal sealed record MembershipRow(
 {
     public DateTime LastAlive => Alive > Start ? Alive : Start;
 
-    /// <summary>Whether the silo has ended itself without an orderly shutdown.</summary>
+    /// <summary>True if the silo has ended itself without an orderly shutdown.</summary>
     public bool HasFailed { get; init; }
 
     /// <summary>The time of the last vote for the silo's death.</summary>
     [JsonIgnore]
     public DateTime DeadSince => DateTime.SpecifyKind(Votes.Max(static vote => vote.Time), DateTimeKind.Utc);
 
-    public static MembershipRow Of(MembershipEntry entry) =>
-        new(
+    public static MembershipRow Of(MembershipEntry entry)
+    {
+        var votes = new List<SuspectVote>();
+        foreach ((SiloAddress silo, DateTime time) in entry.SuspectTimes ?? [])
+        {
+            votes.Add(new SuspectVote(silo.ToParsableString(), time));
+        }
+
+        return new MembershipRow(
             entry.SiloAddress.ToParsableString(),
             entry.Status,
             entry.SiloName,
@@ -233,15 +304,11 @@ internal sealed record MembershipRow(
             entry.FaultZone,
             entry.StartTime,
             entry.IAmAliveTime,
-            [
-                .. (entry.SuspectTimes ?? []).Select(static vote => new SuspectVote(
-                    vote.Item1.ToParsableString(),
-                    vote.Item2
-                )),
-            ]
+            [.. votes]
         );
+    }
 
-    /// <param name="alive">When the silo reported last that it is alive.</param>
+    /// <param name="alive">The time of the silo's last report that it is alive.</param>
     public MembershipEntry ToEntry(DateTime alive) =>
         new()
         {

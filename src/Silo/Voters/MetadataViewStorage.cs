@@ -6,16 +6,16 @@ using Diststore.Core.Paxos;
 
 namespace Diststore.Silo.Voters;
 
-/// <summary>Keeps the masters' view in a document of the register. Thread-safe.</summary>
-/// <param name="register">The register.</param>
+/// <summary>Keeps the masters' view in a document of the cluster metadata. Thread-safe.</summary>
+/// <param name="metadata">The client for the cluster metadata.</param>
 /// <param name="time">The clock.</param>
-public sealed partial class MetadataViewStorage(MetadataClient register, TimeProvider time) : IViewStorage
+public sealed partial class MetadataViewStorage(MetadataClient metadata, TimeProvider time) : IViewStorage
 {
-    // For this time after a read, storing the same content again needs no call: the majority that answered would store
-    // it too.
-    private static readonly TimeSpan ProvenTime = TimeSpan.FromMilliseconds(500);
+    // For this time after a read, storing the same content again needs no call. The read has shown that a majority of
+    // the voters answers.
+    private static readonly TimeSpan RecentReadTime = TimeSpan.FromMilliseconds(500);
 
-    private volatile LastRead? _last;
+    private volatile LastRead? _lastRead;
 
     /// <inheritdoc/>
     public async Task<StoredView> ReadAsync()
@@ -34,45 +34,50 @@ public sealed partial class MetadataViewStorage(MetadataClient register, TimePro
         ArgumentNullException.ThrowIfNull(read);
         var tag = (Guid)read.Tag!;
 
-        // The registry stores its view again and again, to see whether it can.
-        bool isSame = next == read.View && committed == read.Committed;
-        if (isSame && _last is { } last && last.Tag == tag && time.GetElapsedTime(last.Began) < ProvenTime)
+        // The registry regularly stores an unchanged view, to check that the storage works.
+        bool isUnchanged = next == read.View && committed == read.Committed;
+        if (isUnchanged && WasReadRecently(tag))
         {
             return true;
         }
 
-        // If a change is sent twice, a refusal does not tell whether it was done. So look first.
-        if ((await ReadDocumentAsync()).Tag != tag)
+        // If a change is sent twice, a refusal does not show whether the first one was done. So check the tag first.
+        MetadataDocument stored = await ReadDocumentAsync();
+        if (stored.Tag != tag)
         {
             return false;
         }
 
-        if (isSame)
+        if (isUnchanged)
         {
             return true;
         }
 
-        byte[] content = JsonSerializer.SerializeToUtf8Bytes(
-            new ViewDocument(next, committed),
-            ViewJson.Default.ViewDocument
-        );
+        var document = new ViewDocument(next, committed);
+        byte[] content = JsonSerializer.SerializeToUtf8Bytes(document, ViewJson.Default.ViewDocument);
         var change = new DocumentChange(Guid.NewGuid(), DocumentKind.View, tag, content);
-        ChangeOutcome outcome = (await TryAsync(() => register.ChangeAsync(change))).Outcome;
-        return outcome == ChangeOutcome.Unknown
-            ? throw new IOException("The view may have been stored, and was changed again since.")
-            : outcome == ChangeOutcome.Done;
+        ChangeReply reply = await CallVotersAsync(() => metadata.ChangeAsync(change));
+        if (reply.Outcome == ChangeOutcome.Unknown)
+        {
+            throw new IOException("The view may have been stored, and was changed again since.");
+        }
+
+        return reply.Outcome == ChangeOutcome.Done;
     }
+
+    private bool WasReadRecently(Guid tag) =>
+        _lastRead is { } last && last.Tag == tag && time.GetElapsedTime(last.StartedAt) < RecentReadTime;
 
     private async Task<MetadataDocument> ReadDocumentAsync()
     {
-        long began = time.GetTimestamp();
-        MetadataDocument stored = (await TryAsync(register.GetAsync)).View;
-        _last = new LastRead(stored.Tag, began);
-        return stored;
+        long startedAt = time.GetTimestamp();
+        MetadataValue value = await CallVotersAsync(metadata.GetAsync);
+        _lastRead = new LastRead(value.View.Tag, startedAt);
+        return value.View;
     }
 
-    // Callers on other nodes get the exception too, so it must be one that Orleans can send.
-    private static async Task<T> TryAsync<T>(Func<Task<T>> call)
+    // Translates the exception into one that Orleans can serialize, because callers on other nodes get it too.
+    private static async Task<T> CallVotersAsync<T>(Func<Task<T>> call)
     {
         try
         {
@@ -86,7 +91,7 @@ public sealed partial class MetadataViewStorage(MetadataClient register, TimePro
 
     private sealed record ViewDocument(MasterView View, CommittedLog? Committed);
 
-    private sealed record LastRead(Guid Tag, long Began);
+    private sealed record LastRead(Guid Tag, long StartedAt);
 
     [JsonSerializable(typeof(ViewDocument))]
     private sealed partial class ViewJson : JsonSerializerContext;

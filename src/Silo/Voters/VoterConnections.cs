@@ -1,13 +1,10 @@
 using System.Collections.Concurrent;
 using System.Net;
-using System.Net.Http.Json;
 using System.Net.Sockets;
 using Diststore.Core.Paxos;
 using Diststore.Server.Connections.Cluster;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.Silo.Voters;
 
@@ -17,12 +14,12 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(5);
 
-    // Then a name may lead to another machine.
+    // Connections are renewed after this time, because a host name may resolve to another machine by then.
     private static readonly TimeSpan ConnectionLifetime = TimeSpan.FromMinutes(2);
 
-    private readonly IPAddress _own;
-    private readonly SocketConnectionContextFactory? _sockets;
-    private readonly ConnectionDelegate? _guarded;
+    private readonly IPAddress _ownAddress;
+    private readonly SocketConnectionContextFactory? _sockets; // null without a cluster key
+    private readonly ConnectionDelegate? _guardedPipeline; // null without a cluster key
     private readonly HttpClient _http;
 
     // Addresses that closed the last connection without a reply.
@@ -33,14 +30,13 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     /// <param name="identity">The key of this process, or <see langword="null"/> for none.</param>
     public VoterConnections(IServiceProvider services, IPAddress own, PeerIdentity? identity)
     {
-        _own = own;
+        _ownAddress = own;
         var handler = new SocketsHttpHandler
         {
             ConnectTimeout = ConnectTimeout,
             PooledConnectionLifetime = ConnectionLifetime,
             UseProxy = false,
-            ConnectCallback = async (target, cancellationToken) =>
-                new NetworkStream(await OpenAsync(target.DnsEndPoint, cancellationToken), ownsSocket: true),
+            ConnectCallback = identity is null ? ConnectPlainAsync : ConnectGuardedAsync,
         };
         if (identity is not null)
         {
@@ -50,28 +46,19 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
             );
             var builder = new ConnectionBuilder(services);
             services.GetRequiredService<ConnectionGuard>().Connect(builder, ClusterPort.Voter, identity);
-            builder.Run(static async connection =>
-            {
-                await using var stream = new ConnectionStream(connection);
-                if (connection.Features.Get<TaskCompletionSource<Stream>>()!.TrySetResult(stream))
-                {
-                    await stream.Closed;
-                }
-            });
-            _guarded = builder.Build();
-            handler.ConnectCallback = (target, cancellationToken) =>
-                ConnectAsync(target.DnsEndPoint, cancellationToken);
+            builder.Run(ProvideStreamAsync);
+            _guardedPipeline = builder.Build();
         }
 
         _http = new HttpClient(handler) { MaxResponseContentBufferSize = VoterServer.MaxBytes, Timeout = CallTimeout };
     }
 
     /// <summary>
-    /// If this process has no cluster key: the addresses that probably require one, sorted. A voter with a key closes
-    /// the connection of a process that sends no handshake.
+    /// The sorted addresses that probably require a cluster key; empty if this process has one. A voter with a key
+    /// closes the connection of a process that sends no handshake.
     /// </summary>
-    public IReadOnlyList<string> RequiringKey =>
-        _guarded is null ? [.. _refusing.Keys.Order(StringComparer.Ordinal)] : [];
+    public IReadOnlyList<string> AddressesRequiringKey =>
+        _guardedPipeline is null ? [.. _refusing.Keys.Order(StringComparer.Ordinal)] : [];
 
     /// <inheritdoc/>
     public IVoter At(string address) => new RemoteVoter(_http, address, _refusing);
@@ -83,15 +70,16 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
         _sockets?.Dispose();
     }
 
-    // Debian's /etc/hosts maps a machine's own name to 127.0.1.1, where no voter listens unless all are on one machine.
-    private async Task<Socket> OpenAsync(DnsEndPoint target, CancellationToken cancellationToken)
+    private async Task<Socket> OpenSocketAsync(DnsEndPoint target, CancellationToken cancellationToken)
     {
         IPAddress[] found = await Dns.GetHostAddressesAsync(target.Host, cancellationToken);
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {
-            bool isOwnName = found.Any(IPAddress.IsLoopback) && !IPAddress.IsLoopback(_own);
-            await socket.ConnectAsync(isOwnName ? [_own] : found, target.Port, cancellationToken);
+            // Debian's /etc/hosts maps a machine's own name to 127.0.1.1, but its voter listens on the real address.
+            bool isOwnName = found.Any(IPAddress.IsLoopback) && !IPAddress.IsLoopback(_ownAddress);
+            IPAddress[] addresses = isOwnName ? [_ownAddress] : found;
+            await socket.ConnectAsync(addresses, target.Port, cancellationToken);
             return socket;
         }
         catch (Exception)
@@ -101,24 +89,48 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
         }
     }
 
-    private async ValueTask<Stream> ConnectAsync(DnsEndPoint target, CancellationToken cancellationToken)
+    private async ValueTask<Stream> ConnectPlainAsync(
+        SocketsHttpConnectionContext context,
+        CancellationToken cancellationToken
+    )
     {
-        Socket socket = await OpenAsync(target, cancellationToken);
+        Socket socket = await OpenSocketAsync(context.DnsEndPoint, cancellationToken);
+        return new NetworkStream(socket, ownsSocket: true);
+    }
+
+    // Runs the connection through the pipeline. After the handshake, ProvideStreamAsync hands its stream back.
+    private async ValueTask<Stream> ConnectGuardedAsync(
+        SocketsHttpConnectionContext context,
+        CancellationToken cancellationToken
+    )
+    {
+        Socket socket = await OpenSocketAsync(context.DnsEndPoint, cancellationToken);
         var opened = new TaskCompletionSource<Stream>(TaskCreationOptions.RunContinuationsAsynchronously);
         ConnectionContext connection = _sockets!.Create(socket);
         connection.Features.Set(opened);
-        _ = ServeAsync(connection, opened);
+        _ = RunPipelineAsync(connection, opened);
         await using CancellationTokenRegistration timeout = cancellationToken.Register(() =>
             opened.TrySetCanceled(cancellationToken)
         );
         return await opened.Task;
     }
 
-    private async Task ServeAsync(ConnectionContext connection, TaskCompletionSource<Stream> opened)
+    // The last step of the pipeline. It keeps the connection open until the HTTP client closes the stream.
+    private static async Task ProvideStreamAsync(ConnectionContext connection)
+    {
+        await using var stream = new ConnectionStream(connection);
+        TaskCompletionSource<Stream> opened = connection.Features.Get<TaskCompletionSource<Stream>>()!;
+        if (opened.TrySetResult(stream))
+        {
+            await stream.Closed;
+        }
+    }
+
+    private async Task RunPipelineAsync(ConnectionContext connection, TaskCompletionSource<Stream> opened)
     {
         try
         {
-            await _guarded!(connection);
+            await _guardedPipeline!(connection);
             opened.TrySetException(new IOException("the connection was closed before it was open"));
         }
         catch (Exception exception)
@@ -164,7 +176,7 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
 
         private async Task<T> CallAsync<T>(string method, VoterCall call)
         {
-            // With a length, because the other end limits it before it reads.
+            // Buffering gives the request a Content-Length, which the other end checks before it reads the body.
             using JsonContent content = JsonContent.Create(call, VoterJson.Default.VoterCall);
             await content.LoadIntoBufferAsync();
             using HttpResponseMessage response = await PostAsync(method, content);
@@ -174,11 +186,10 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
             }
 
             response.EnsureSuccessStatusCode();
-            return await response.Content.ReadFromJsonAsync<T>(VoterJson.Default.Options)
-                ?? throw new InvalidDataException($"{address} sent an empty reply");
+            T? reply = await response.Content.ReadFromJsonAsync<T>(VoterJson.Default.Options);
+            return reply ?? throw new InvalidDataException($"{address} sent an empty reply");
         }
 
-        // HttpClient reports a timeout as a cancellation, for example if the machine is switched off.
         private async Task<HttpResponseMessage> PostAsync(string method, HttpContent content)
         {
             bool isRefused = false;
@@ -188,9 +199,10 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
             }
             catch (HttpRequestException exception)
             {
-                isRefused =
-                    exception.HttpRequestError
-                        is not (HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError);
+                // Any other error means that the voter has accepted the connection and then closed it.
+                HttpRequestError error = exception.HttpRequestError;
+                bool isUnreachable = error is HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError;
+                isRefused = !isUnreachable;
                 throw;
             }
             catch (SocketException exception)
@@ -200,6 +212,7 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
             }
             catch (OperationCanceledException exception)
             {
+                // HttpClient reports a timeout as a cancellation, for example if the machine is switched off.
                 throw new TimeoutException($"{address} does not answer", exception);
             }
             finally
@@ -213,8 +226,8 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
                     refusing.TryRemove(address, out _);
                 }
 
-                // Without a key, this can be the thread that serves sockets. A node builds its host after such calls,
-                // which takes seconds.
+                // Without a key, this can be the thread that serves all sockets. Leave it, because the caller may go on
+                // to build the node's host, which takes seconds.
                 if (!Thread.CurrentThread.IsThreadPoolThread)
                 {
                     await Task.Yield();

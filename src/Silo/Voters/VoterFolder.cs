@@ -7,9 +7,9 @@ using Microsoft.Win32.SafeHandles;
 namespace Diststore.Silo.Voters;
 
 /// <summary>
-/// Keeps the state of a voter in a folder of its own, which is locked. Two files take turns, so that a write that is
-/// cut short leaves the former state. A file has the state twice, so that damage to one place loses nothing: each time
-/// a line with the SHA-256 of the next one, which has the state as JSON.
+/// Keeps the state of a voter in a locked folder. Writes alternate between two files, so an interrupted write leaves
+/// the former state intact. Each file has two copies of the state, so damage to one copy loses nothing. A copy has two
+/// lines: the SHA-256 of the JSON, and the JSON.
 /// </summary>
 public sealed class VoterFolder : IVoterStorage, IDisposable
 {
@@ -27,7 +27,7 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
     /// <summary>The state that was saved last; <see langword="null"/> for a new folder.</summary>
     public VoterState? Saved { get; private set; }
 
-    /// <summary>Whether a file was damaged or cut short.</summary>
+    /// <summary>True if a file was damaged or truncated.</summary>
     public bool WasDamaged { get; private init; }
 
     /// <summary>Creates the folder if necessary, locks it and reads the state.</summary>
@@ -41,31 +41,27 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
         {
             for (int i = 0; i < FileCount; i++)
             {
-                files.Add(
-                    File.OpenHandle(
-                        Path.Combine(path, $"voter.{i}"),
-                        FileMode.OpenOrCreate,
-                        FileAccess.ReadWrite,
-                        FileShare.None
-                    )
+                string file = Path.Combine(path, $"voter.{i}");
+                files.Add(File.OpenHandle(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None));
+            }
+
+            FileContent[] contents = [.. files.Select(Read)];
+            int newest = IsNewer(contents[1].State, than: contents[0].State) ? 1 : 0;
+            VoterState? saved = contents[newest].State;
+            if (saved is null && contents.Any(static content => content.Length > HashLength))
+            {
+                throw new InvalidDataException(
+                    $"the files in {path} are damaged. "
+                        + "Delete the folder: this voter then begins anew, and the others accept it"
                 );
             }
 
-            VoterState?[][] copies = [.. files.Select(Read)];
-            VoterState?[] states = [.. copies.Select(static copy => copy[0] ?? copy[1])];
-            var folder = new VoterFolder([.. files])
+            return new VoterFolder([.. files])
             {
-                WasDamaged = files
-                    .Zip(copies)
-                    .Any(static one => RandomAccess.GetLength(one.First) > 0 && one.Second.Contains(null)),
+                _current = newest,
+                Saved = saved,
+                WasDamaged = contents.Any(static content => content.IsDamaged),
             };
-            folder._current = states[1]?.Syncs > (states[0]?.Syncs ?? -1) ? 1 : 0;
-            folder.Saved = states[folder._current];
-            return folder.Saved is null && files.Exists(static file => RandomAccess.GetLength(file) > HashLength)
-                ? throw new InvalidDataException(
-                    $"the files in {path} are damaged. Delete the folder: this voter then begins anew, and the others accept it"
-                )
-                : folder;
         }
         catch (Exception)
         {
@@ -79,47 +75,68 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
     {
         ArgumentNullException.ThrowIfNull(state);
         byte[] content = JsonSerializer.SerializeToUtf8Bytes(state, VoterJson.Default.VoterState);
-        byte[] record =
-        [
-            .. Encoding.ASCII.GetBytes(Convert.ToHexStringLower(SHA256.HashData(content))),
-            (byte)'\n',
-            .. content,
-            (byte)'\n',
-        ];
-        byte[] bytes = [.. record, .. record];
+        byte[] hash = Encoding.ASCII.GetBytes(HashOf(content));
+        byte[] copy = [.. hash, (byte)'\n', .. content, (byte)'\n'];
+        byte[] bytes = [.. copy, .. copy];
 
-        // The other file stays as it is until this write has succeeded, however often it fails.
+        // The current file stays untouched until a write to the other one has succeeded.
         int next = (_current + 1) % _files.Length;
         return Task.Run(() =>
         {
             RandomAccess.Write(_files[next], bytes, 0);
             RandomAccess.SetLength(_files[next], bytes.Length);
             RandomAccess.FlushToDisk(_files[next]);
-            (_current, Saved) = (next, state);
+            _current = next;
+            Saved = state;
         });
     }
 
     /// <inheritdoc/>
     public void Dispose() => Array.ForEach(_files, static file => file.Dispose());
 
-    // Returns both copies of the state, and null for a damaged or missing one.
-    private static VoterState?[] Read(SafeFileHandle file)
+    private static bool IsNewer(VoterState? state, VoterState? than)
     {
-        byte[] bytes = new byte[Math.Min(RandomAccess.GetLength(file), MaxBytes)];
-        int read = RandomAccess.Read(file, bytes, 0);
-        return [Parse(bytes[..(read / 2)]), Parse(bytes[(read / 2)..read])];
+        if (state is null)
+        {
+            return false;
+        }
+
+        return than is null || state.Syncs > than.Syncs;
     }
 
-    private static VoterState? Parse(byte[] record)
+    private static FileContent Read(SafeFileHandle file)
     {
-        if (record.Length < HashLength + 2)
+        long length = RandomAccess.GetLength(file);
+        byte[] bytes = new byte[Math.Min(length, MaxBytes)];
+        int read = RandomAccess.Read(file, bytes, fileOffset: 0);
+        int half = read / 2;
+        VoterState? first = ParseCopy(bytes[..half]);
+        VoterState? second = ParseCopy(bytes[half..read]);
+        bool hasBothCopies = first is not null && second is not null;
+        return new FileContent(first ?? second, length, IsDamaged: length > 0 && !hasBothCopies);
+    }
+
+    // Returns null if the copy is damaged or missing.
+    private static VoterState? ParseCopy(byte[] copy)
+    {
+        const int lineBreaks = 2;
+        if (copy.Length < HashLength + lineBreaks)
         {
             return null;
         }
 
-        ReadOnlySpan<byte> content = record.AsSpan((HashLength + 1)..^1);
-        return Encoding.ASCII.GetString(record, 0, HashLength) == Convert.ToHexStringLower(SHA256.HashData(content))
-            ? JsonSerializer.Deserialize(content, VoterJson.Default.VoterState)
-            : null;
+        string storedHash = Encoding.ASCII.GetString(copy, 0, HashLength);
+        ReadOnlySpan<byte> content = copy.AsSpan((HashLength + 1)..^1); // the second line, without its line break
+        if (storedHash != HashOf(content))
+        {
+            return null;
+        }
+
+        return JsonSerializer.Deserialize(content, VoterJson.Default.VoterState);
     }
+
+    private static string HashOf(ReadOnlySpan<byte> content) => Convert.ToHexStringLower(SHA256.HashData(content));
+
+    // State is null if the file has no intact copy.
+    private sealed record FileContent(VoterState? State, long Length, bool IsDamaged);
 }

@@ -3,7 +3,6 @@ using Diststore.Core.Paxos;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
-using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Silo.Voters;
 
@@ -27,24 +26,22 @@ public sealed class VoterOperator : IDisposable
         ArgumentNullException.ThrowIfNull(settings);
         IReadOnlyList<string> clusterKeys = options.ClusterKeys;
         IServiceCollection services = new ServiceCollection().AddLogging().AddMetrics();
+        PeerIdentity? identity = null;
         if (clusterKeys.Count > 0)
         {
             settings.AddConnectionGuard(services);
+            identity = ClusterKey.IdentityOf(clusterKeys[0], PeerRole.Node, settings.Node.Name);
         }
 
         _options = options;
         _services = services.BuildServiceProvider();
-        _connections = new VoterConnections(
-            _services,
-            options.Endpoint.Address,
-            clusterKeys.Count > 0 ? ClusterKey.IdentityOf(clusterKeys[0], PeerRole.Node, settings.Node.Name) : null
-        );
+        _connections = new VoterConnections(_services, options.Endpoint.Address, identity);
     }
 
     /// <summary>The time in which new voters must answer. An operator has often just started them.</summary>
     public TimeSpan StartTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>Does a request in words and returns the voters as a line of JSON.</summary>
+    /// <summary>Runs a request such as <c>add HOST</c>, and returns the voters as a line of JSON.</summary>
     /// <exception cref="ConfigurationException">The request is invalid, or it cannot be done now.</exception>
     public async Task<string> RunAsync(string request)
     {
@@ -53,17 +50,16 @@ public sealed class VoterOperator : IDisposable
         string[] hosts = [.. words.Skip(1).Select(_options.WithPort).Distinct()];
         return await ExplainFailureAsync(async () =>
         {
-            await (
-                words switch
-                {
-                    ["show"] => Task.CompletedTask,
-                    ["new"] => StartNewClusterAsync(),
-                    ["add", _, ..] => ReplaceAsync([], hosts),
-                    ["remove", _, ..] => ReplaceAsync(hosts, []),
-                    ["replace", _, _] when hosts.Length == 2 => ReplaceAsync(hosts[..1], hosts[1..]),
-                    _ => throw new ConfigurationException($"--voters takes {Usage}, not '{request}'."),
-                }
-            );
+            Task change = words switch
+            {
+                ["show"] => Task.CompletedTask,
+                ["new"] => StartNewClusterAsync(),
+                ["add", _, ..] => ReplaceAsync(removed: [], added: hosts),
+                ["remove", _, ..] => ReplaceAsync(removed: hosts, added: []),
+                ["replace", _, _] when hosts.Length == 2 => ReplaceAsync(removed: [hosts[0]], added: [hosts[1]]),
+                _ => throw new ConfigurationException($"--voters takes {Usage}, not '{request}'."),
+            };
+            await change;
             return await ShowAsync();
         });
     }
@@ -72,14 +68,17 @@ public sealed class VoterOperator : IDisposable
     /// <exception cref="ConfigurationException">The node is not down, or the voters cannot do it now.</exception>
     public Task<string> ForgetAsync(string node) =>
         ExplainFailureAsync(async () =>
-            await new MetadataMembershipTable(
-                OpenMetadata(),
-                static () => Guid.Empty,
-                CancellationToken.None
-            ).ForgetAsync(node)
-                ? $"{node} is forgotten. The nodes learn that within 10 seconds. If it was a voter, replace it with 'diststore voters'."
-                : throw new ConfigurationException($"Nothing was changed: no node '{node}' is down.")
-        );
+        {
+            var table = new MetadataMembershipTable(OpenMetadata(), static () => Guid.Empty, CancellationToken.None);
+            bool wasDown = await table.ForgetAsync(node);
+            if (!wasDown)
+            {
+                throw new ConfigurationException($"Nothing was changed: no node '{node}' is down.");
+            }
+
+            return $"{node} is forgotten. The nodes learn that within 10 seconds. "
+                + "If it was a voter, replace it with 'diststore voters'.";
+        });
 
     /// <inheritdoc/>
     public void Dispose()
@@ -104,43 +103,53 @@ public sealed class VoterOperator : IDisposable
 
     private async Task<string> ShowAsync()
     {
-        Dictionary<string, VoterInfo?> found = await DescribeAsync(_options.Join);
-        VoterSet? voters = NewestOf(found);
-        string[] others = [.. (voters?.All.Select(static voter => voter.Address) ?? []).Except(found.Keys)];
+        Dictionary<string, VoterInfo?> listed = await DescribeAsync(_options.Join);
+        VoterSet? voters = NewestVoterSet(listed);
+        IEnumerable<string> voterAddresses = voters?.All.Select(static voter => voter.Address) ?? [];
+        Dictionary<string, VoterInfo?> unlisted = await DescribeAsync([.. voterAddresses.Except(listed.Keys)]);
 
-        // Several names can lead to one voter.
-        IEnumerable<ListedVoter> listed = found
-            .Concat(await DescribeAsync(others))
-            .Select(one => ToListed(voters, one.Key, one.Value))
+        // Several names can resolve to one voter.
+        IEnumerable<ListedVoter> rows = listed
+            .Concat(unlisted)
+            .Select(reply => ToListed(voters, address: reply.Key, info: reply.Value))
             .DistinctBy(static voter => voter.Address);
-        return JsonSerializer.Serialize(new VoterList(listed), OutputJson.Default.VoterList);
+        return JsonSerializer.Serialize(new VoterList(rows), OutputJson.Default.VoterList);
     }
 
     private static ListedVoter ToListed(VoterSet? voters, string address, VoterInfo? info)
     {
-        VoterId? voter = Find(voters?.All ?? [], address, info);
-        string role = voter switch
-        {
-            null => "none",
-            _ when !voters!.Members.Contains(voter) => "leaving",
-            _ when info is null || info.Id == voter.Id => "voter",
-            _ => "waiting", // it lost its state, so it does not count yet
-        };
+        VoterId? voter = FindVoter(voters?.All ?? [], address, info);
+        string role = RoleOf(voter, voters, info);
         return new ListedVoter(voter?.Address ?? address, role, Answers: info is not null, info?.Id);
     }
 
-    // Returns the voter that has an address in the register, or that answers at it.
-    private static VoterId? Find(IEnumerable<VoterId> voters, string address, VoterInfo? info) =>
+    private static string RoleOf(VoterId? voter, VoterSet? voters, VoterInfo? info)
+    {
+        if (voter is null || voters is null)
+        {
+            return "none";
+        }
+
+        if (!voters.Members.Contains(voter))
+        {
+            return "leaving";
+        }
+
+        // A process that has lost its state answers with a new id, and does not count yet.
+        bool hasLostState = info is not null && info.Id != voter.Id;
+        return hasLostState ? "waiting" : "voter";
+    }
+
+    // Returns the voter that has this address in the cluster metadata, or else the voter that answers at this address.
+    private static VoterId? FindVoter(IEnumerable<VoterId> voters, string address, VoterInfo? info) =>
         voters.FirstOrDefault(voter => voter.Address == address)
         ?? voters.FirstOrDefault(voter => voter.Id == info?.Id);
 
     private async Task StartNewClusterAsync()
     {
         // A node that was not restarted yet has another list, and would wait for the former voters again.
-        Dictionary<string, VoterInfo?> found = await DescribeStartedAsync(_options.Join, info =>
-            info.Listed.ToHashSet().SetEquals(_options.Join)
-        );
-        string[] missing = [.. found.Where(static one => one.Value is null).Select(static one => one.Key)];
+        Dictionary<string, VoterInfo?> replies = await DescribeWhenReadyAsync(_options.Join, HasSameList);
+        string[] missing = [.. replies.Keys.Where(address => replies[address] is null)];
         if (missing.Length > 0)
         {
             throw new MetadataUnavailableException(
@@ -148,111 +157,140 @@ public sealed class VoterOperator : IDisposable
             );
         }
 
-        if (NewestOf(found) is { } former && await HasMajorityAsync(former))
+        if (NewestVoterSet(replies) is { } former && await HasMajorityAsync(former))
         {
             throw new ConfigurationException(
-                $"Nothing was changed: a majority of the voters answers, {Text(former.Members)}."
+                $"Nothing was changed: a majority of the voters answers, {AddressesOf(former.Members)}."
             );
         }
 
-        long next = found.Values.Max(static info => info!.Generation) + 1;
-        await Task.WhenAll(_options.Join.Select(address => _connections.At(address).StartNewClusterAsync(next)));
+        long generation = replies.Values.Max(static info => info!.Generation) + 1;
+        await Task.WhenAll(_options.Join.Select(address => _connections.At(address).StartNewClusterAsync(generation)));
         await OpenMetadata().GetAsync();
+
+        bool HasSameList(VoterInfo info) => info.Listed.ToHashSet().SetEquals(_options.Join);
     }
 
     private async Task<bool> HasMajorityAsync(VoterSet voters)
     {
-        Dictionary<string, VoterInfo?> found = await DescribeAsync([
-            .. voters.All.Select(static voter => voter.Address).Distinct(),
-        ]);
-        return voters.HasMajority(found.Values.OfType<VoterInfo>().Select(static info => info.Id).ToHashSet());
+        string[] addresses = [.. voters.All.Select(static voter => voter.Address).Distinct()];
+        Dictionary<string, VoterInfo?> replies = await DescribeAsync(addresses);
+        HashSet<Guid> answering = [.. replies.Values.OfType<VoterInfo>().Select(static info => info.Id)];
+        return voters.HasMajority(answering);
     }
 
     private async Task ReplaceAsync(string[] removed, string[] added)
     {
-        MetadataClient register = OpenMetadata();
-        MetadataValue value = await register.GetAsync();
-        VoterSet present = value.Voters;
-        VoterId[] leaving =
-        [
-            .. (await DescribeAsync(removed)).Select(one =>
-                Find(present.Members, one.Key, one.Value)
-                ?? throw new ConfigurationException($"{one.Key} is no voter. The voters are {Text(present.Members)}.")
-            ),
-        ];
+        MetadataClient metadata = OpenMetadata();
+        MetadataValue value = await metadata.GetAsync();
+        VoterSet current = value.Voters;
+        List<VoterId> leaving = FindLeaving(current, await DescribeAsync(removed));
+        Dictionary<string, VoterInfo?> replies = await DescribeWhenReadyAsync(added, isReady: static _ => true);
+        List<VoterId> joining = FindJoining(value, replies);
 
-        Dictionary<string, VoterInfo?> found = await DescribeStartedAsync(added, static _ => true);
-        if (found.FirstOrDefault(static one => one.Value is null).Key is { } silent)
-        {
-            throw new ConfigurationException($"{silent} does not answer. Start a node there with Cluster:Join first.");
-        }
-
-        if (
-            found
-                .FirstOrDefault(one => one.Value!.Register != Guid.Empty && one.Value.Register != value.Register)
-                .Key is
-            { } foreign
-        )
-        {
-            throw new ConfigurationException($"{foreign} belongs to another cluster. Nothing was changed.");
-        }
-
-        if (found.FirstOrDefault(one => leaving.Any(voter => voter.Id == one.Value!.Id)).Key is { } same)
+        VoterId? same = joining.Find(voter => leaving.Exists(other => other.Id == voter.Id));
+        if (same is not null)
         {
             throw new ConfigurationException(
-                $"Nothing was changed: {string.Join(", ", removed)} and {same} are the same voter. Its address comes from Cluster:Join of its node."
+                $"Nothing was changed: {string.Join(", ", removed)} and {same.Address} are the same voter. "
+                    + "Its address comes from Cluster:Join of its node."
             );
         }
 
-        // A voter that lost its disk is replaced. One that is there under another name stays as it is.
-        VoterId[] next =
-        [
-            .. present
-                .Members.Except(leaving)
-                .Where(voter => found.GetValueOrDefault(voter.Address) is not { } now || now.Id == voter.Id)
-                .Concat(found.Select(static one => new VoterId(one.Key, one.Value!.Id)))
-                .DistinctBy(static voter => voter.Id),
-        ];
+        // If an added address is a voter already under another name, that voter keeps its present address.
+        IEnumerable<VoterId> staying = current.Members.Except(leaving).Where(voter => !IsReplaced(voter));
+        VoterId[] next = [.. staying.Concat(joining).DistinctBy(static voter => voter.Id)];
         if (next.Length is not (1 or 3 or 5))
         {
             throw new ConfigurationException(
-                $"There would be {next.Length} voters: {Text(next)}. There must be 1, 3 or 5."
+                $"There would be {next.Length} voters: {AddressesOf(next)}. There must be 1, 3 or 5."
             );
         }
 
-        ChangeReply reply = await register.ChangeAsync(new VotersChange(Guid.NewGuid(), present.Number, next));
+        ChangeReply reply = await metadata.ChangeAsync(new VotersChange(Guid.NewGuid(), current.Number, next));
         if (reply.Outcome != ChangeOutcome.Done)
         {
             throw new ConfigurationException("The voters have changed meanwhile. Look at them, and try again.");
         }
+
+        // A voter that has lost its disk answers at its address with a new id.
+        bool IsReplaced(VoterId voter) =>
+            joining.Exists(other => other.Address == voter.Address && other.Id != voter.Id);
     }
 
-    // Waits until all answer and are ready. Returns null for the others.
-    private async Task<Dictionary<string, VoterInfo?>> DescribeStartedAsync(
+    // Returns the voters at the addresses to remove. Throws if an address is not that of a voter.
+    private static List<VoterId> FindLeaving(VoterSet current, Dictionary<string, VoterInfo?> replies)
+    {
+        var leaving = new List<VoterId>();
+        foreach ((string address, VoterInfo? info) in replies)
+        {
+            if (FindVoter(current.Members, address, info) is not { } voter)
+            {
+                throw new ConfigurationException(
+                    $"{address} is no voter. The voters are {AddressesOf(current.Members)}."
+                );
+            }
+
+            leaving.Add(voter);
+        }
+
+        return leaving;
+    }
+
+    // Returns the voters at the addresses to add. Throws if one does not answer, or belongs to another cluster.
+    private static List<VoterId> FindJoining(MetadataValue value, Dictionary<string, VoterInfo?> replies)
+    {
+        string? silent = replies.Keys.FirstOrDefault(address => replies[address] is null);
+        if (silent is not null)
+        {
+            throw new ConfigurationException($"{silent} does not answer. Start a node there with Cluster:Join first.");
+        }
+
+        var joining = new List<VoterId>();
+        foreach (string address in replies.Keys)
+        {
+            VoterInfo info = replies[address]!;
+            if (info.Register != Guid.Empty && info.Register != value.Register)
+            {
+                throw new ConfigurationException($"{address} belongs to another cluster. Nothing was changed.");
+            }
+
+            joining.Add(new VoterId(address, info.Id));
+        }
+
+        return joining;
+    }
+
+    // Waits until all voters answer and are ready, for at most StartTimeout. The result has null for the other voters.
+    private async Task<Dictionary<string, VoterInfo?>> DescribeWhenReadyAsync(
         IReadOnlyList<string> addresses,
         Func<VoterInfo, bool> isReady
     )
     {
-        long began = TimeProvider.System.GetTimestamp();
+        long startedAt = TimeProvider.System.GetTimestamp();
         while (true)
         {
-            var found = (await DescribeAsync(addresses)).ToDictionary(
-                static one => one.Key,
-                one => one.Value is { } info && isReady(info) ? info : null
-            );
-            if (!found.ContainsValue(null) || TimeProvider.System.GetElapsedTime(began) > StartTimeout)
+            var ready = new Dictionary<string, VoterInfo?>();
+            foreach ((string address, VoterInfo? info) in await DescribeAsync(addresses))
             {
-                return found;
+                ready[address] = info is not null && isReady(info) ? info : null;
+            }
+
+            bool areAllReady = !ready.ContainsValue(null);
+            if (areAllReady || TimeProvider.System.GetElapsedTime(startedAt) > StartTimeout)
+            {
+                return ready;
             }
 
             await Task.Delay(Pause, TimeProvider.System);
         }
     }
 
+    // Returns the reply of each address, or null if it does not answer.
     private async Task<Dictionary<string, VoterInfo?>> DescribeAsync(IReadOnlyList<string> addresses)
     {
-        VoterInfo?[] found = await Task.WhenAll(addresses.Select(DescribeOneAsync));
-        return addresses.Zip(found).ToDictionary(static one => one.First, static one => one.Second);
+        VoterInfo?[] replies = await Task.WhenAll(addresses.Select(DescribeOneAsync));
+        return addresses.Zip(replies).ToDictionary();
     }
 
     private async Task<VoterInfo?> DescribeOneAsync(string address)
@@ -267,15 +305,17 @@ public sealed class VoterOperator : IDisposable
         }
     }
 
-    private static VoterSet? NewestOf(Dictionary<string, VoterInfo?> found) =>
-        found
-            .Values.OfType<VoterInfo>()
+    private static VoterSet? NewestVoterSet(Dictionary<string, VoterInfo?> replies)
+    {
+        IEnumerable<VoterInfo> answers = replies.Values.OfType<VoterInfo>();
+        VoterInfo? newest = answers
             .Where(static info => info.Known is not null)
             .OrderBy(static info => info.Generation)
             .ThenBy(static info => info.Known!.Ballot)
-            .LastOrDefault()
-            ?.Known!.Voters;
+            .LastOrDefault();
+        return newest?.Known?.Voters;
+    }
 
-    private static string Text(IEnumerable<VoterId> voters) =>
+    private static string AddressesOf(IEnumerable<VoterId> voters) =>
         string.Join(", ", voters.Select(static voter => voter.Address));
 }

@@ -6,16 +6,14 @@ using Diststore.Core.Paxos;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
-using Microsoft.AspNetCore.Builder;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.Silo.Voters;
 
-/// <summary>Where the voters of a cluster are, and where this process keeps its own state.</summary>
+/// <summary>The addresses of a cluster's voters, and the settings of the voter in this process.</summary>
 /// <param name="Endpoint">The address and port at which this process answers other voters.</param>
 /// <param name="Listed">
-/// The first voters, as <c>host:port</c>, or as a host that has the port of this process; the same at all processes.
+/// The first voters, as <c>host</c> or <c>host:port</c>. The default port is that of this process. All processes have
+/// the same list.
 /// </param>
 /// <param name="Folder">The folder for the state.</param>
 /// <param name="ClusterKeys">The cluster keys; empty for none.</param>
@@ -29,7 +27,7 @@ public sealed record VoterOptions(
     /// <summary>The first voters, as <c>host:port</c>.</summary>
     public IReadOnlyList<string> Join { get; } = [.. Listed.Select(entry => WithPort(entry, Endpoint))];
 
-    /// <summary>Returns a host with the port of this process, unless it has one.</summary>
+    /// <summary>Appends the port of this process to a host that has no port.</summary>
     public string WithPort(string entry) => WithPort(entry, Endpoint);
 
     private static string WithPort(string entry, IPEndPoint own) =>
@@ -37,8 +35,8 @@ public sealed record VoterOptions(
 }
 
 /// <summary>
-/// The voter of this process, and its access to the register. It outlives the hosts of the node, which need the
-/// membership before they start.
+/// The voter of this process, and its access to the cluster metadata. It outlives the hosts of the node, which need
+/// the membership before they start.
 /// </summary>
 public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
 {
@@ -55,7 +53,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     private readonly Voter _voter;
     private readonly string _address; // where it listens
     private readonly ILogger<VoterProcess> _logger;
-    private Task _keeping = Task.CompletedTask;
+    private Task _slotCheck = Task.CompletedTask;
 
     private VoterProcess(
         VoterOptions options,
@@ -65,7 +63,9 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         EventRecorder events
     )
     {
-        (_folder, _address, _logger) = (folder, $"{options.Endpoint}", loggers.CreateLogger<VoterProcess>());
+        _folder = folder;
+        _address = $"{options.Endpoint}";
+        _logger = loggers.CreateLogger<VoterProcess>();
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
             new WebApplicationOptions { ApplicationName = "Diststore.Voters" }
         );
@@ -80,25 +80,23 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         VoterServer.Listen(builder, options.Endpoint, options.ClusterKeys);
         _app = builder.Build();
         _others = new VoterConnections(_app.Services, options.Endpoint.Address, identity);
-        _voter = new Voter(
-            new VoterContext(
-                _address,
-                [.. options.Join],
-                this,
-                folder,
-                TimeProvider.System,
-                new Random(),
-                loggers.CreateLogger<Voter>()
-            ),
-            folder.Saved
+        var voterContext = new VoterContext(
+            _address,
+            [.. options.Join],
+            this,
+            folder,
+            TimeProvider.System,
+            new Random(),
+            loggers.CreateLogger<Voter>()
         );
+        _voter = new Voter(voterContext, folder.Saved);
         _own = new LocalVoter(_voter, _scheduler);
         _app.Run(context => VoterServer.ServeAsync(context, _own));
-        Register = new MetadataClient(this, () => _voter.Addresses, TimeProvider.System);
+        Metadata = new MetadataClient(this, () => _voter.Addresses, TimeProvider.System);
     }
 
-    /// <summary>The register.</summary>
-    public MetadataClient Register { get; }
+    /// <summary>The client for the cluster metadata.</summary>
+    public MetadataClient Metadata { get; }
 
     /// <summary>The voters that this process sees; none if it is no voter. Thread-safe.</summary>
     public VoterReport Report => _voter.Report;
@@ -150,7 +148,8 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until the register can be read and this process has its place among the voters, if it is one.
+    /// Waits until the cluster metadata can be read. If this process is a voter, also waits until it has its slot in
+    /// the voter set.
     /// </summary>
     /// <param name="onWaiting">Called with each reason for waiting.</param>
     /// <param name="stop">Ends the wait.</param>
@@ -158,7 +157,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     {
         ArgumentNullException.ThrowIfNull(onWaiting);
         var log = new RetryLog();
-        while (await FindProblemAsync() is { } problem)
+        while (await TakeSlotAsync() is { } problem)
         {
             onWaiting(problem);
             if (log.OnFailure(problem))
@@ -169,8 +168,11 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
             await Task.Delay(RetryPeriod, stop);
         }
 
-        // The node joins again if its start fails.
-        _keeping = _keeping.IsCompleted ? KeepPlaceAsync() : _keeping;
+        // If the node's start fails, it calls this method again. The check must not run twice then.
+        if (_slotCheck.IsCompleted)
+        {
+            _slotCheck = CheckSlotPeriodicallyAsync();
+        }
     }
 
     /// <inheritdoc/>
@@ -180,22 +182,22 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _stop.CancelAsync();
-        await _keeping;
+        await _slotCheck;
         await _app.DisposeAsync();
         _others.Dispose();
         _folder.Dispose();
         _stop.Dispose();
     }
 
-    // Another process may have taken the place meanwhile, or the voters may have changed.
-    private async Task KeepPlaceAsync()
+    // Another process may have taken the slot meanwhile, or the voters may have changed.
+    private async Task CheckSlotPeriodicallyAsync()
     {
         using var timer = new PeriodicTimer(CheckPeriod);
         try
         {
             while (await timer.WaitForNextTickAsync(_stop.Token))
             {
-                await FindProblemAsync();
+                await TakeSlotAsync();
             }
         }
         catch (OperationCanceledException)
@@ -204,19 +206,25 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         }
     }
 
-    // Returns why this process does not have its place, or null.
-    private async Task<string?> FindProblemAsync()
+    // Takes the slot of this process in the voter set, if it has one. Returns the reason if that fails, or else null.
+    private async Task<string?> TakeSlotAsync()
     {
         try
         {
-            return await _own.RunAsync(static voter => voter.TakePlaceAsync()) ? null : "the voters are changing";
+            bool hasSlot = await _own.RunAsync(static voter => voter.TakePlaceAsync());
+            return hasSlot ? null : "the voters are changing";
         }
         catch (Exception exception) when (exception is MetadataUnavailableException or IOException)
         {
-            return _others.RequiringKey is { Count: > 0 } others
-                ? $"{string.Join(", ", others)} closed the connection. This node has no cluster key; the others probably have one. "
-                    + $"Start it with --key-file FILE, the same as theirs ({exception.Message})"
-                : exception.Message;
+            IReadOnlyList<string> refusing = _others.AddressesRequiringKey;
+            if (refusing.Count == 0)
+            {
+                return exception.Message;
+            }
+
+            return $"{string.Join(", ", refusing)} closed the connection. "
+                + "This node has no cluster key; the others probably have one. "
+                + $"Start it with --key-file FILE, the same as theirs ({exception.Message})";
         }
     }
 

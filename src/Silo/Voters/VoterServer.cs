@@ -3,11 +3,7 @@ using System.Net;
 using System.Text.Json;
 using Diststore.Core.Paxos;
 using Diststore.Server.Connections.Cluster;
-using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Hosting;
-using Microsoft.AspNetCore.Http;
-using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Silo.Voters;
 
@@ -25,7 +21,7 @@ internal static class VoterServer
     /// <summary>Listens on a port.</summary>
     public static void Listen(WebApplicationBuilder builder, IPEndPoint endpoint, IReadOnlyList<string> clusterKeys)
     {
-        // Otherwise each call would be a trace of its own.
+        // ASP.NET gets a source that is not exported. Otherwise each call would be a trace of its own.
         builder.Services.AddSingleton(new ActivitySource("Diststore.Voters"));
         builder.WebHost.UseKestrelCore();
         builder.WebHost.ConfigureKestrel(kestrel =>
@@ -33,15 +29,14 @@ internal static class VoterServer
             kestrel.AddServerHeader = false;
             kestrel.Limits.MaxRequestBodySize = MaxBytes;
 
-            // With a key, the guard limits the connections that have not proved it.
+            // With a key, ConnectionGuard limits the connections that have not completed the handshake.
             kestrel.Limits.MaxConcurrentConnections = clusterKeys.Count > 0 ? null : MaxConnections;
             kestrel.Listen(endpoint, listen =>
             {
                 if (clusterKeys.Count > 0)
                 {
-                    listen
-                        .ApplicationServices.GetRequiredService<ConnectionGuard>()
-                        .Accept(listen, ClusterPort.Voter, clusterKeys);
+                    var guard = listen.ApplicationServices.GetRequiredService<ConnectionGuard>();
+                    guard.Accept(listen, ClusterPort.Voter, clusterKeys);
                 }
             });
         });
@@ -50,7 +45,7 @@ internal static class VoterServer
     /// <summary>Serves a request.</summary>
     public static async Task ServeAsync(HttpContext context, IVoter voter)
     {
-        // Without a cluster key, the page of a browser could reach this port. It cannot omit this header.
+        // Without a cluster key, a web page in a browser could call this port. A browser always sends Origin then.
         if (context.Request.Headers.Origin.Count > 0)
         {
             context.Response.StatusCode = StatusCodes.Status403Forbidden;
@@ -104,8 +99,15 @@ internal static class VoterServer
             _ => null,
         };
 
-    // Annotations do not cover the items of an array.
-    private static bool IsComplete(MetadataChange change) =>
-        change is not VotersChange { Members: var voters }
-        || (voters.Length > 0 && voters.All(static voter => voter is not null));
+    // The serializer rejects null members, but not null items of an array.
+    private static bool IsComplete(MetadataChange change)
+    {
+        if (change is not VotersChange votersChange)
+        {
+            return true;
+        }
+
+        VoterId[] voters = votersChange.Members;
+        return voters.Length > 0 && voters.All(static voter => voter is not null);
+    }
 }

@@ -134,7 +134,7 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
                 return "repaired";
             }
 
-            return output.Contains("keeps its damaged store", StringComparison.Ordinal)
+            return output.Contains("quarantines its damaged store", StringComparison.Ordinal)
                 ? "found, synced again"
                 : "no effect";
         }

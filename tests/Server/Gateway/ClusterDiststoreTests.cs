@@ -318,7 +318,7 @@ public sealed class ClusterDiststoreTests
     public async Task A_node_that_has_just_died_is_unavailable_and_not_unknown()
     {
         var nodes = new FakeNodes("a");
-        nodes.Pool.All[0].End();
+        nodes.Pool.All[0].EndAllCalls();
         Assert.Equal(ReadOutcome.Unavailable, (await nodes.Store.GetLocalAsync("a", "key")).Outcome);
         Assert.Equal(WriteOutcome.Unavailable, (await nodes.Store.PutLocalAsync("a", "key", [1], null)).Outcome);
         Assert.Equal(KeysOutcome.Unavailable, (await nodes.Store.GetKeysAsync("a", null)).Outcome);

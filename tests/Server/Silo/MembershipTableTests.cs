@@ -157,7 +157,7 @@ public sealed class LoneVoterMembershipTableTests : MembershipTableContract
     internal override Task<IMembershipTable> CreateAsync() =>
         Task.FromResult<IMembershipTable>(
             new MetadataMembershipTable(
-                new LoneVoter(NullLoggerFactory.Instance).Register,
+                new LoneVoter(NullLoggerFactory.Instance).Metadata,
                 static () => Guid.Empty,
                 CancellationToken.None
             )

@@ -19,7 +19,7 @@ public sealed class RosterTests
 
     public RosterTests() =>
         _table = new(
-            new LoneVoter(NullLoggerFactory.Instance).Register,
+            new LoneVoter(NullLoggerFactory.Instance).Metadata,
             static () => Guid.Empty,
             CancellationToken.None,
             _roster

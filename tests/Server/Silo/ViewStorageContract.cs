@@ -141,7 +141,7 @@ public sealed class LoneVoterViewStorageTests : ViewStorageContract
 {
     internal override Task<IViewStorage> CreateAsync() =>
         Task.FromResult<IViewStorage>(
-            new MetadataViewStorage(new LoneVoter(NullLoggerFactory.Instance).Register, TimeProvider.System)
+            new MetadataViewStorage(new LoneVoter(NullLoggerFactory.Instance).Metadata, TimeProvider.System)
         );
 }
 

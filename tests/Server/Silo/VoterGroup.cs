@@ -39,7 +39,7 @@ internal sealed class VoterGroup : IAsyncDisposable
         };
 
     /// <summary>The register, through one of the voters.</summary>
-    public MetadataClient Register(int number = 0) => _voters[number]!.Register;
+    public MetadataClient Register(int number = 0) => _voters[number]!.Metadata;
 
     /// <summary>What a node with one of the voters uses. The group disposes it.</summary>
     public Clustering ClusteringOf(int number) => new VotersCluster(_voters[number]!, SettingsOf(number));

@@ -21,7 +21,8 @@ internal sealed record MastersOptions
     public Duration TombstoneRetention { get; set; } = new(TimeSpan.FromHours(1));
 
     /// <summary>
-    /// Time to reserve a master's place after an orderly stop. Until it is back, new writes are on one disk only.
+    /// Time to keep the reservation of a master after an orderly stop. Until it is back, new writes are on one disk
+    /// only.
     /// </summary>
     [Range(typeof(Duration), "00:00:00", "1.00:00:00")]
     public Duration RestartGrace { get; set; }

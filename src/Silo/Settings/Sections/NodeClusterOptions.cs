@@ -25,8 +25,9 @@ internal sealed record NodeClusterOptions : ClusterOptions, IValidatableObject
 
     public IEnumerable<ValidationResult> Validate(ValidationContext validationContext)
     {
-        int different = Join.Where(IsHost).Distinct(StringComparer.OrdinalIgnoreCase).Count();
-        if (different != Join.Count || different is not (0 or 1 or 3 or 5))
+        int distinctHosts = Join.Where(IsHost).Distinct(StringComparer.OrdinalIgnoreCase).Count();
+        bool areAllValidAndDistinct = distinctHosts == Join.Count;
+        if (!areAllValidAndDistinct || distinctHosts is not (0 or 1 or 3 or 5))
         {
             yield return new("It takes 1, 3 or 5 nodes, as host or host:port, with commas.", [nameof(Join)]);
         }
@@ -35,8 +36,11 @@ internal sealed record NodeClusterOptions : ClusterOptions, IValidatableObject
     private static bool IsHost(string entry)
     {
         int colon = entry.LastIndexOf(':');
-        return colon > 0
-            ? ushort.TryParse(entry[(colon + 1)..], NumberStyles.None, null, out ushort port) && port > 0
-            : Uri.CheckHostName(entry) is UriHostNameType.Dns or UriHostNameType.IPv4;
+        if (colon <= 0)
+        {
+            return Uri.CheckHostName(entry) is UriHostNameType.Dns or UriHostNameType.IPv4;
+        }
+
+        return ushort.TryParse(entry[(colon + 1)..], NumberStyles.None, provider: null, out ushort port) && port > 0;
     }
 }
