@@ -23,7 +23,7 @@ public interface IStatsGrain : IGrainWithStringKey
 }
 
 /// <summary>The reply of a node about itself and its gateways.</summary>
-/// <param name="Activity">The requests of this node's own clients.</param>
+/// <param name="Stats">The requests of this node's own clients.</param>
 /// <param name="Gateways">The reports of gateways.</param>
 /// <param name="Role">This node's role.</param>
 /// <param name="Keys">The number of keys that it holds.</param>
@@ -31,7 +31,7 @@ public interface IStatsGrain : IGrainWithStringKey
 /// <param name="Disk">Its disk.</param>
 [GenerateSerializer, Immutable, Alias("diststore.nodeactivity")]
 public sealed record NodeStats(
-    [property: Id(0)] ProcessStats Activity,
+    [property: Id(0)] ProcessStats Stats,
     [property: Id(1)] GatewayReport[] Gateways,
     [property: Id(2)] NodeRole Role,
     [property: Id(3)] long Keys,
@@ -41,11 +41,11 @@ public sealed record NodeStats(
 
 /// <summary>The last report of a gateway.</summary>
 /// <param name="Id">Identifies the process of the gateway.</param>
-/// <param name="Activity">The requests of its clients.</param>
+/// <param name="Stats">The requests of its clients.</param>
 /// <param name="Age">The time since the node received the report.</param>
 [GenerateSerializer, Immutable, Alias("diststore.gatewayreport")]
 public sealed record GatewayReport(
     [property: Id(0)] Guid Id,
-    [property: Id(1)] ProcessStats Activity,
+    [property: Id(1)] ProcessStats Stats,
     [property: Id(2)] TimeSpan Age
 );

@@ -247,7 +247,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             IReadOnlyList<Entry?>? entries = null;
             if (reply is not null)
             {
-                entries = await reply.GatherAsync(ReadSnapshotPartAsync);
+                entries = await reply.FetchAllEntriesAsync(ReadSnapshotPartAsync);
             }
 
             TimeSpan elapsed = _time.GetElapsedTime(startedAt);

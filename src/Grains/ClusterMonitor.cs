@@ -45,7 +45,7 @@ internal sealed partial class ClusterMonitor(
     {
         NodeReply[] nodes = await AskNodesAsync(withKeys: true);
         NodeReply[] reachable = [.. nodes.Where(static node => node.Stats is not null)];
-        ProcessStats[] processes = [.. reachable.Select(static node => node.Stats!.Activity), .. GatewaysOf(nodes)];
+        ProcessStats[] processes = [.. reachable.Select(static node => node.Stats!.Stats), .. GatewaysOf(nodes)];
         KeyStats[] ranking = HotKeyRanking.Merge(processes);
 
         string[] keys = [.. ranking.Select(static key => key.Key)];
@@ -72,12 +72,12 @@ internal sealed partial class ClusterMonitor(
         IEnumerable<GatewayReport> gateways = withKeys
             ? GatewayReports.LimitKeys(reports)
             : reports.Select(GatewayReports.WithoutKeys);
-        return new NodeStats(stats, [.. gateways], state.Role, state.Keys, self.Sync, self.ReadDiskStats());
+        return new NodeStats(stats, [.. gateways], state.Role, state.Keys, self.SyncProgress, self.ReadDiskStats());
     }
 
     private static MemberStats ToMemberStats(NodeReply node)
     {
-        ProcessStats stats = node.Stats?.Activity ?? ProcessStats.None(node.Name);
+        ProcessStats stats = node.Stats?.Stats ?? ProcessStats.None(node.Name);
         return new MemberStats(
             stats,
             IsGateway: false,
@@ -133,7 +133,7 @@ internal sealed partial class ClusterMonitor(
         nodes
             .SelectMany(static node => node.Stats?.Gateways ?? [])
             .GroupBy(static report => report.Id)
-            .Select(static reports => reports.MinBy(static report => report.Age)!.Activity);
+            .Select(static reports => reports.MinBy(static report => report.Age)!.Stats);
 
     // Stats is null if the node did not answer.
     private sealed record NodeReply(string Name, NodeStats? Stats);

@@ -33,7 +33,7 @@ internal sealed class GatewayReports(TimeProvider time)
         int characters = 0;
         foreach (GatewayReport report in reports)
         {
-            characters += report.Activity.Keys.Sum(static key => key.Key.Length);
+            characters += report.Stats.Keys.Sum(static key => key.Key.Length);
             yield return characters <= MaxKeyCharacters ? report : WithoutKeys(report);
         }
     }
@@ -42,7 +42,7 @@ internal sealed class GatewayReports(TimeProvider time)
     public static GatewayReport WithoutKeys(GatewayReport report) =>
         report with
         {
-            Activity = report.Activity with { Keys = [] },
+            Stats = report.Stats with { Keys = [] },
         };
 
     /// <summary>Returns the reports that are recent enough, and drops the others.</summary>

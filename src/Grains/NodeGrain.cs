@@ -129,7 +129,7 @@ internal sealed class NodeGrain(
 
     public Task AddEventsAsync(ClusterEvent[] events)
     {
-        EventDraft.Check(events);
+        EventDraft.Validate(events);
         eventLog.Add(events);
         return Task.CompletedTask;
     }

@@ -54,12 +54,12 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         return _folders.PathOf(store.Name);
     }
 
-    /// <inheritdoc cref="IQuarantine.Keep"/>
+    /// <inheritdoc cref="IQuarantine.MarkForQuarantine"/>
     /// <param name="reason">The reason, for programs.</param>
     /// <param name="text">The reason as a sentence without a full stop.</param>
     /// <param name="storeId">The id of the store in the data directory.</param>
     /// <param name="state">Its state.</param>
-    public void Keep(QuarantineReason reason, string text, Guid storeId, StoreState state)
+    public void MarkForQuarantine(QuarantineReason reason, string text, Guid storeId, StoreState state)
     {
         ArgumentNullException.ThrowIfNull(state);
         DateTimeOffset now = options.TimeProvider.GetUtcNow();
@@ -68,7 +68,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     }
 
     /// <summary>Marks a damaged store for quarantine. Reads its state as far as possible.</summary>
-    public void KeepDamaged(string text)
+    public void MarkDamagedForQuarantine(string text)
     {
         Guid id = Guid.Empty;
         StoreState state = StoreState.Empty;
@@ -83,11 +83,11 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
             // The description then has no id.
         }
 
-        Keep(QuarantineReason.Damaged, text, id, state);
+        MarkForQuarantine(QuarantineReason.Damaged, text, id, state);
     }
 
-    /// <inheritdoc cref="IQuarantine.Describe"/>
-    public void Describe(QuarantinedStore store)
+    /// <inheritdoc cref="IQuarantine.UpdateDescription"/>
+    public void UpdateDescription(QuarantinedStore store)
     {
         ArgumentNullException.ThrowIfNull(store);
         bool hasLocalEntries = ReadDescription(store.Name).HasLocalEntries;
@@ -164,11 +164,11 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         if (isUsed)
         {
             _folders.MarkRepairedReady();
-            Keep(QuarantineReason.Replaced, $"the repaired store of {damaged.Name} takes its place", storeId, state);
+            MarkForQuarantine(QuarantineReason.Replaced, $"the repaired store of {damaged.Name} takes its place", storeId, state);
         }
 
         // This comes last, so that an interrupted repair starts again.
-        Describe(damaged with { Repair = attempt });
+        UpdateDescription(damaged with { Repair = attempt });
         return (attempt, isUsed);
     }
 
@@ -237,7 +237,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
 
         void OnMissing(KeyVersion version)
         {
-            if (InternalKeys.Is(version.Key))
+            if (InternalKeys.IsInternal(version.Key))
             {
                 return;
             }

@@ -130,10 +130,10 @@ public sealed partial class RocksStore : IStore, IQuarantine
     }
 
     /// <inheritdoc/>
-    void IQuarantine.Keep(QuarantineReason reason, string text) => _quarantine.Keep(reason, text, Id, State);
+    void IQuarantine.Keep(QuarantineReason reason, string text) => _quarantine.MarkForQuarantine(reason, text, Id, State);
 
     /// <inheritdoc/>
-    void IQuarantine.Describe(QuarantinedStore store) => _quarantine.Describe(store);
+    void IQuarantine.Describe(QuarantinedStore store) => _quarantine.UpdateDescription(store);
 
     /// <inheritdoc/>
     void IQuarantine.Delete(QuarantinedStore store) => _ = Task.Run(() => DeleteQuarantined(store));
@@ -192,7 +192,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// </summary>
     /// <returns>The store that the cluster begins with.</returns>
     /// <exception cref="StoreOpenException">There is no store, or it cannot be opened.</exception>
-    public static BegunCluster BeginCluster(RocksStoreOptions options)
+    public static NewClusterStore StartNewCluster(RocksStoreOptions options)
     {
         ArgumentNullException.ThrowIfNull(options);
         options.Check();
@@ -207,7 +207,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
             try
             {
                 store.ForgetViewAsync(store.State.HighestEpoch, Guid.NewGuid()).AsTask().GetAwaiter().GetResult();
-                return new BegunCluster(store.Id, store.State);
+                return new NewClusterStore(store.Id, store.State);
             }
             finally
             {
@@ -588,4 +588,4 @@ public sealed partial class RocksStore : IStore, IQuarantine
 /// <summary>The store that a new cluster begins with.</summary>
 /// <param name="StoreId">The store's id.</param>
 /// <param name="State">The store's state. It has no view.</param>
-public readonly record struct BegunCluster(Guid StoreId, StoreState State);
+public readonly record struct NewClusterStore(Guid StoreId, StoreState State);

@@ -175,7 +175,7 @@ internal sealed class RowBatch : IDisposable
         {
             // With the size in the index, a purge of idempotency records does not read the records.
             ReadOnlySpan<byte> size = [];
-            if (InternalKeys.Is(keys[i]))
+            if (InternalKeys.IsInternal(keys[i]))
             {
                 StoredRow header = _changed[keys[i]]!.Value;
                 size = _row.Clear().Int((int)header.LiveBytes).Written;
@@ -221,7 +221,7 @@ internal sealed class RowBatch : IDisposable
             _shortIdempotencyRecords += sign;
             _shortIdempotencyBytes += sign * bytes;
         }
-        else if (InternalKeys.Is(key))
+        else if (InternalKeys.IsInternal(key))
         {
             if (InternalKeys.IsIdempotencyRecord(key))
             {

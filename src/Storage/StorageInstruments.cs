@@ -141,7 +141,7 @@ internal sealed class StorageInstruments : IDisposable
     {
         long now = _time.GetTimestamp();
         _window.Advance(_time.GetElapsedTime(_advancedAt, now).TotalSeconds);
-        _latencies.Decay(_window.Decay);
+        _latencies.Decay(_window.OldCountsFactor);
         _advancedAt = now;
     }
 

@@ -336,7 +336,7 @@ internal sealed class StoreWriter
     /// <summary>Removes the found tombstones below <paramref name="keepFrom"/> that still exist.</summary>
     public bool PurgeTombstones(List<AgedTombstone> found, long keepFrom)
     {
-        long end = State.CompactsThrough(keepFrom);
+        long end = State.CompactableThrough(keepFrom);
         long compactedThrough = 0;
         using var batch = NewBatch();
         foreach ((long ticks, long sequence, string key) in found)

@@ -292,7 +292,7 @@ public sealed class MemoryStore : IStore
             _shortIdempotencyRecords += by;
             _shortIdempotencyBytes += by * LiveBytes(entry);
         }
-        else if (InternalKeys.Is(entry.Key))
+        else if (InternalKeys.IsInternal(entry.Key))
         {
             _idempotencyRecords += InternalKeys.IsIdempotencyRecord(entry.Key) ? by : 0;
         }
@@ -381,7 +381,7 @@ public sealed class MemoryStore : IStore
     {
         lock (_gate)
         {
-            long end = _state.CompactsThrough(keepFrom);
+            long end = _state.CompactableThrough(keepFrom);
             var old = _tombstonesByAge
                 .TakeWhile(tombstone => tombstone.OrderedAt < orderedBefore)
                 .Where(tombstone => tombstone.Sequence <= end)
@@ -461,7 +461,7 @@ public sealed class MemoryStore : IStore
 
                 Entry entry = _entries[key];
                 _scrubbedDigest +=
-                    InternalKeys.Is(key) || entry.IsTombstone ? 0 : EntryHash.Of(Encoding.UTF8.GetBytes(key), entry);
+                    InternalKeys.IsInternal(key) || entry.IsTombstone ? 0 : EntryHash.Of(Encoding.UTF8.GetBytes(key), entry);
                 _scrubbedThrough = key;
                 keys++;
                 bytes += entry.SizeBytes;
@@ -588,7 +588,7 @@ public sealed class MemoryStore : IStore
         lock (_gate)
         {
             IEnumerable<string> keys = KeysToScan(scan.First, scan.After)
-                .TakeWhile(key => !InternalKeys.Is(key) && key.StartsWith(scan.Prefix, StringComparison.Ordinal));
+                .TakeWhile(key => !InternalKeys.IsInternal(key) && key.StartsWith(scan.Prefix, StringComparison.Ordinal));
             return new ValueTask<HeadPage>(
                 scan.Snapshot is { } id
                     ? _snapshots.Read(id, keys.ToArray, kept => ReadHeads(scan, KeysAfter(kept, scan.After)))

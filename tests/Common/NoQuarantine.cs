@@ -12,9 +12,9 @@ internal sealed class NoQuarantine : IQuarantine
 
     public ValueTask<KeyVersion[]> ReadIndexAsync(long after) => new([]);
 
-    public void Keep(QuarantineReason reason, string text) => throw new NotSupportedException(text);
+    public void MarkForQuarantine(QuarantineReason reason, string text) => throw new NotSupportedException(text);
 
-    public void Describe(QuarantinedStore store) => throw new NotSupportedException();
+    public void UpdateDescription(QuarantinedStore store) => throw new NotSupportedException();
 
     public void Delete(QuarantinedStore store) => throw new NotSupportedException();
 

@@ -58,7 +58,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
 
     byte[] ICommandEvaluator.Evaluate(Command command, KeySpace keys)
     {
-        keys.Spend(Command.MaxBytes);
+        keys.AddUsedBytes(Command.MaxBytes);
         _time.Advance(CommandTime);
         _evaluated++;
         _onEvaluated?.Invoke(_evaluated);

@@ -649,25 +649,25 @@ public sealed class FailoverPolicyTests
     {
         CommittedLog stored = At(History, 5, 20);
         DateTimeOffset later = Clock.AddSeconds(1);
-        Assert.Equal(stored, CommittedLog.After(stored, History, [], later));
-        Assert.Equal(stored, CommittedLog.After(stored, History, [Reports(Pair, 5, 20), Reports(Pair, 4, 90)], later));
+        Assert.Equal(stored, CommittedLog.AfterPings(stored, History, [], later));
+        Assert.Equal(stored, CommittedLog.AfterPings(stored, History, [Reports(Pair, 5, 20), Reports(Pair, 4, 90)], later));
         Assert.Equal(
             stored,
-            CommittedLog.After(stored, History, [Reports(Pair with { History = Fresh }, 7, 90)], later)
+            CommittedLog.AfterPings(stored, History, [Reports(Pair with { History = Fresh }, 7, 90)], later)
         );
         Assert.Equal(
             At(History, 5, 21) with
             {
                 At = later,
             },
-            CommittedLog.After(stored, History, [Reports(Pair, 5, 21), Reports(Pair, 5, 20)], later)
+            CommittedLog.AfterPings(stored, History, [Reports(Pair, 5, 21), Reports(Pair, 5, 20)], later)
         );
 
         // A new history replaces the former position with its first write.
-        Assert.Equal(stored, CommittedLog.After(stored, Fresh, [Reports(Pair with { History = Fresh }, 0, 0)], later));
+        Assert.Equal(stored, CommittedLog.AfterPings(stored, Fresh, [Reports(Pair with { History = Fresh }, 0, 0)], later));
         Assert.Equal(
             At(Fresh, 1, 1),
-            CommittedLog.After(stored, Fresh, [Reports(Pair with { History = Fresh }, 1, 1)], Clock)
+            CommittedLog.AfterPings(stored, Fresh, [Reports(Pair with { History = Fresh }, 1, 1)], Clock)
         );
 
         static PingReply Reports(MasterView view, long epoch, long sequence) =>

@@ -71,8 +71,8 @@ public sealed class FreshnessTimestampTests
     public void A_sum_of_ages_never_overflows()
     {
         TimeSpan second = TimeSpan.FromSeconds(1);
-        Assert.Equal(2 * second, FreshnessTimestamp.Sum(second, second));
-        Assert.Equal(TimeSpan.MaxValue, FreshnessTimestamp.Sum(TimeSpan.MaxValue, second));
-        Assert.Equal(TimeSpan.MaxValue, FreshnessTimestamp.Sum(TimeSpan.MaxValue - second, 2 * second));
+        Assert.Equal(2 * second, FreshnessTimestamp.AddAges(second, second));
+        Assert.Equal(TimeSpan.MaxValue, FreshnessTimestamp.AddAges(TimeSpan.MaxValue, second));
+        Assert.Equal(TimeSpan.MaxValue, FreshnessTimestamp.AddAges(TimeSpan.MaxValue - second, 2 * second));
     }
 }

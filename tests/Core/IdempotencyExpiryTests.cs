@@ -165,7 +165,7 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
         var request = new InvalidationRequest(view.Epoch, false, view.History, new LogPosition(view.Epoch, 1));
         InvalidationPage told = (await _node.GetInvalidationsAsync(request)).Page!;
         Assert.Equal((true, false, _store.State.Applied), (told.IsComplete, told.RequiresReset, told.Through));
-        Assert.DoesNotContain(told.Changes, static change => InternalKeys.Is(change.Key));
+        Assert.DoesNotContain(told.Changes, static change => InternalKeys.IsInternal(change.Key));
     }
 
     private void Start(NodeSettings? settings = null)

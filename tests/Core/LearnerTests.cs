@@ -95,12 +95,12 @@ public sealed class LearnerTests
         node.Start();
 
         // It has 1 change, and the primary has 4 more at most.
-        await Eventually.TrueAsync(() => node.Sync is { Done: > 0 });
-        Assert.Equal(0.2, node.Sync!.Done);
-        Assert.NotNull(node.Sync.SecondsLeft);
+        await Eventually.TrueAsync(() => node.SyncProgress is { Done: > 0 });
+        Assert.Equal(0.2, node.SyncProgress!.Done);
+        Assert.NotNull(node.SyncProgress.SecondsLeft);
         transport.View = transport.View with { Epoch = 3, Other = null };
         await node.StopAsync();
-        Assert.Null(node.Sync);
+        Assert.Null(node.SyncProgress);
     }
 
     [Theory]

@@ -182,7 +182,7 @@ public sealed class MultiGetTests : IAsyncLifetime
         await WriteAllAsync(2);
 
         var parts = new List<int>();
-        IReadOnlyList<Entry?>? all = await first.GatherAsync(
+        IReadOnlyList<Entry?>? all = await first.FetchAllEntriesAsync(
             async (node, id, from) =>
             {
                 SnapshotPart part = await _node.ReadSnapshotRestAsync(id, from);

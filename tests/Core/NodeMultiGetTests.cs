@@ -218,12 +218,12 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         );
         Assert.Equal((ReadOutcome.Unavailable, 0), (broken.Read.Outcome, broken.Entries.Count));
 
-        _pair.OnSnapshot = _ => SnapshotReply.Without(SnapshotStatus.Busy, "p");
+        _pair.OnSnapshot = _ => SnapshotReply.WithoutEntries(SnapshotStatus.Busy, "p");
         Assert.Equal(
             ReadOutcome.Busy,
             (await _node.ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(IsStrong: true)))).Read.Outcome
         );
-        _pair.OnSnapshot = _ => SnapshotReply.Without(SnapshotStatus.Unknown, "p", _pair.View);
+        _pair.OnSnapshot = _ => SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, "p", _pair.View);
         MultiGetResult nobody = await _node
             .ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(IsStrong: true)))
             .AsTask()

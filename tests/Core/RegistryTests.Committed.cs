@@ -55,7 +55,7 @@ public sealed partial class RegistryTests
         MasterView view = _nodes.View!;
         Assert.Equal(
             new OlderStore("b", new LogPosition(1, 17), new LogPosition(1, 20), "a"),
-            (await _registry.CheckStorageAsync()).Older
+            (await _registry.CheckStorageAsync()).OlderStore
         );
 
         OperatorReply refused = await _registry.ForceElectionAsync("b", acceptsDataLoss: false);
@@ -63,7 +63,7 @@ public sealed partial class RegistryTests
         Assert.StartsWith("acknowledged writes may be lost", refused.Detail, StringComparison.Ordinal);
         Assert.Equal(RoleOutcome.Done, (await _registry.ForceElectionAsync("b", acceptsDataLoss: true)).Outcome);
         Assert.Equal(older.Id, _nodes.View!.Primary);
-        Assert.Null((await _registry.CheckStorageAsync()).Older);
+        Assert.Null((await _registry.CheckStorageAsync()).OlderStore);
     }
 
     [Fact]
@@ -72,7 +72,7 @@ public sealed partial class RegistryTests
         FakeNode older = await ReturnOlderAsync();
         older.Misses = 1;
         await RoundAsync();
-        Assert.Equal("b", (await _registry.CheckStorageAsync()).Older?.Name);
+        Assert.Equal("b", (await _registry.CheckStorageAsync()).OlderStore?.Name);
     }
 
     [Fact]

@@ -87,7 +87,7 @@ public sealed partial class RegistryTests
                     Floor,
                     HasSteppedDown: HasSteppedDown,
                     ClusterIdentity: Cluster,
-                    Kept: Kept,
+                    QuarantinedStores: Kept,
                     Committed: Committed,
                     IsEligible: IsEligible,
                     Reached: Reached

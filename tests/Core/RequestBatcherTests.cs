@@ -48,7 +48,7 @@ public sealed class RequestBatcherTests
     {
         RequestBatcher<string, ReadResult?> batcher = Create();
         List<Task<ReadResult?>> reads = [];
-        int room = BatchLimits.MaxConcurrentCalls + (BatchLimits.MaxRequests * BatchLimits.MaxFull);
+        int room = BatchLimits.MaxConcurrentCalls + (BatchLimits.MaxRequests * BatchLimits.MaxWaitingBatches);
         for (int i = 0; i < room; i++)
         {
             reads.Add(batcher.SendAsync($"{i}").AsTask());
@@ -67,7 +67,7 @@ public sealed class RequestBatcherTests
             Assert.Equal($"{i}", (await reads[i])?.Entry?.Key);
         }
 
-        Assert.Equal(BatchLimits.MaxConcurrentCalls + BatchLimits.MaxFull, _calls.Count);
+        Assert.Equal(BatchLimits.MaxConcurrentCalls + BatchLimits.MaxWaitingBatches, _calls.Count);
     }
 
     [Fact]

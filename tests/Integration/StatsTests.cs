@@ -82,7 +82,7 @@ public sealed class StatsTests
         ClusterStats activity = await nodes.MonitorOf(nodes.Nodes[0].Name).GetStatsAsync();
         Assert.Equal(
             [silent],
-            activity.Members.Where(static member => !member.IsReachable).Select(static member => member.Activity.Name)
+            activity.Members.Where(static member => !member.IsReachable).Select(static member => member.Stats.Name)
         );
         Assert.Equal(2, activity.Members.Length);
     }
@@ -102,7 +102,7 @@ public sealed class StatsTests
                 ClusterStats activity = await nodes.MonitorOf(node.Name).GetStatsAsync();
                 return activity
                     .Members.Where(static member => member.IsGateway)
-                    .Select(static member => member.Activity)
+                    .Select(static member => member.Stats)
                     .ToArray()
                     is [{ Name: "web", Rates.Reads: 7, Keys.Length: 0 }];
             });

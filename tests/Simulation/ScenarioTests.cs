@@ -254,14 +254,14 @@ public sealed class ScenarioTests
         _cluster.StartIfDown(damaged);
         _cluster.RunFor(TimeSpan.FromMinutes(4));
         Assert.Contains(damaged, _cluster.Masters);
-        Assert.Single(damaged.Kept);
+        Assert.Single(damaged.QuarantinedStores);
 
         Put("key", 2);
         _cluster.RunFor(TimeSpan.FromMinutes(2));
-        Assert.Single(damaged.Kept);
+        Assert.Single(damaged.QuarantinedStores);
         _ = other.Node!.ScrubAsync();
         _cluster.RunFor(TimeSpan.FromMinutes(4));
-        Assert.Empty(damaged.Kept);
+        Assert.Empty(damaged.QuarantinedStores);
     }
 
     [Fact]
@@ -271,7 +271,7 @@ public sealed class ScenarioTests
         newer.DamageDisk(new HashSet<string>());
         _cluster.StartIfDown(newer);
         _cluster.RunFor(TimeSpan.FromMinutes(5));
-        Assert.Equal(QuarantineReason.LostWrites, Assert.Single(newer.Kept).Reason);
+        Assert.Equal(QuarantineReason.LostWrites, Assert.Single(newer.QuarantinedStores).Reason);
     }
 
     [Fact]
@@ -313,7 +313,7 @@ public sealed class ScenarioTests
         _cluster.StartIfDown(newer);
         _cluster.RunFor(3 * SettlingTime);
         Assert.Contains(_cluster.Nodes, static node =>
-            node.Kept.Any(static store => store.Reason == QuarantineReason.LostWrites)
+            node.QuarantinedStores.Any(static store => store.Reason == QuarantineReason.LostWrites)
         );
         Assert.All(_cluster.Nodes, node => Assert.Equal(Get("key"), Get("key", node)));
     }

@@ -28,7 +28,7 @@ internal sealed partial class SimCluster
         RunFor(TimeSpan.FromSeconds(15));
         _pump.Require(Storage.View == view, $"a store without some keys was elected: {view} -> {Storage.View}");
         _pump.Require(
-            Masters.All(static master => master.Kept[^1].Repair is { IsComplete: false, Missing: > 0 }),
+            Masters.All(static master => master.QuarantinedStores[^1].Repair is { IsComplete: false, Missing: > 0 }),
             "no node lists the missing keys"
         );
     }

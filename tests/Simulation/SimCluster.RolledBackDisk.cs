@@ -72,7 +72,7 @@ internal sealed partial class SimCluster
 
         Dictionary<SimNode, (LogPosition Applied, int Kept)> states = Nodes.ToDictionary(
             static node => node,
-            static node => (node.Disk.State.Applied, node.Kept.Count)
+            static node => (node.Disk.State.Applied, node.QuarantinedStores.Count)
         );
         old.RollBackDisk(length);
         (EpochHistory epochs, LogPosition end) = (old.Disk.State.EpochsWithPending, old.Disk.State.Last);
@@ -93,8 +93,8 @@ internal sealed partial class SimCluster
         {
             bool isLost = isElected && node != old && !epochs.Contains(applied, end);
             _pump.Require(
-                node.Kept.Count == kept + (isLost ? 1 : 0) && (!isLost || node.Kept[^1].Applied == applied),
-                $"{node.Name} had applied {applied}, {old.Name} went back to {end}, and {node.Kept.Count - kept} stores were kept; {Storage.View}"
+                node.QuarantinedStores.Count == kept + (isLost ? 1 : 0) && (!isLost || node.QuarantinedStores[^1].Applied == applied),
+                $"{node.Name} had applied {applied}, {old.Name} went back to {end}, and {node.QuarantinedStores.Count - kept} stores were kept; {Storage.View}"
             );
         }
     }

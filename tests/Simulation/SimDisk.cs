@@ -36,7 +36,7 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
     {
         SimBackup before = SimBackup.Of(Content, pump.Random);
         Entry hit = pump.Pick([
-            .. before.Entries.Where(static entry => !entry.IsTombstone && !InternalKeys.Is(entry.Key)),
+            .. before.Entries.Where(static entry => !entry.IsTombstone && !InternalKeys.IsInternal(entry.Key)),
         ]);
         long from = hit.Version.Sequence - pump.Random.Next(20);
         bool loses = pump.Random.Next(2) == 0;
@@ -46,7 +46,7 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
                 bool isSpared =
                     entry.Version.Sequence < from
                     || entry.Version.Sequence > hit.Version.Sequence
-                    || InternalKeys.Is(entry.Key);
+                    || InternalKeys.IsInternal(entry.Key);
                 if (isSpared)
                 {
                     return entry;

@@ -37,7 +37,7 @@ internal sealed class SimNode(
     public int StoreGeneration { get; private set; }
 
     /// <summary>The stores that this node has set aside.</summary>
-    public IReadOnlyList<QuarantinedStore> Kept => _kept.All;
+    public IReadOnlyList<QuarantinedStore> QuarantinedStores => _kept.All;
 
     /// <summary>The virtual time since which the node has been a member, or <see cref="long.MaxValue"/>.</summary>
     public long MemberSince { get; set; }
@@ -76,7 +76,7 @@ internal sealed class SimNode(
             StoreGeneration++;
         }
 
-        _store = new SimStore(_disk, Pump, _clock) { HistoryStarted = timeline.OnHistoryStarted, Kept = _kept };
+        _store = new SimStore(_disk, Pump, _clock) { HistoryStarted = timeline.OnHistoryStarted, Quarantine = _kept };
         var node = new Node(
             settings with
             {
@@ -260,7 +260,7 @@ internal sealed class SimRegistry : SimHost
             try
             {
                 await registry.TickAsync();
-                if ((await registry.CheckStorageAsync()).Older is { } older)
+                if ((await registry.CheckStorageAsync()).OlderStore is { } older)
                 {
                     Refused?.Invoke(older);
                 }

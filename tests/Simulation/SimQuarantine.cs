@@ -44,7 +44,7 @@ internal sealed class SimQuarantine(Pump pump, AppliedLog applied)
         );
     }
 
-    /// <inheritdoc cref="IQuarantine.Describe"/>
+    /// <inheritdoc cref="IQuarantine.UpdateDescription"/>
     public void Describe(QuarantinedStore store) => All[All.FindIndex(kept => kept.Name == store.Name)] = store;
 
     /// <summary>Returns this version from a damaged disk, applied or pending.</summary>
@@ -102,7 +102,7 @@ internal sealed class SimQuarantine(Pump pump, AppliedLog applied)
 
     private static StoreState CountOf(List<Entry> entries)
     {
-        Entry[] live = [.. entries.Where(static entry => !entry.IsTombstone && !InternalKeys.Is(entry.Key))];
+        Entry[] live = [.. entries.Where(static entry => !entry.IsTombstone && !InternalKeys.IsInternal(entry.Key))];
         return StoreState.Empty with
         {
             Entries = live.Length,

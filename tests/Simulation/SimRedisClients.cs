@@ -141,7 +141,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         (long began, long value) = (pump.Now, ++_values << 32);
         string[] replies = await SendAsync(
             session,
-            $"SET {key} {new string('x', Write.LongBytes + 1)} GET",
+            $"SET {key} {new string('x', Write.LongWriteBytes + 1)} GET",
             $"SET {key} {value}",
             $"GET {key}"
         );
@@ -232,7 +232,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
         public bool RequiresToken => false;
 
-        public CancellationToken Gone => CancellationToken.None;
+        public CancellationToken Disconnected => CancellationToken.None;
 
         public bool TryAuthenticate(string name, string token) => true;
 

@@ -28,9 +28,9 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public Action<Guid, MemoryStore>? HistoryStarted { get; init; }
 
     /// <summary>The stores that the node has set aside.</summary>
-    public required SimQuarantine Kept { get; init; }
+    public required SimQuarantine Quarantine { get; init; }
 
-    public IReadOnlyList<QuarantinedStore> All => Kept.All;
+    public IReadOnlyList<QuarantinedStore> All => Quarantine.All;
 
     /// <summary>True after a failed write.</summary>
     public bool HasFailed => _failure is not null;
@@ -150,10 +150,10 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes) =>
         disk.Content.ScanLocalOnlyAsync(after, through, maxBytes);
 
-    public void Keep(QuarantineReason reason, string text) =>
+    public void MarkForQuarantine(QuarantineReason reason, string text) =>
         disk.Marked ??= QuarantinedStore.Of(reason, text, time.GetUtcNow(), Id, State);
 
-    public ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted) => new(Kept.Read(wanted));
+    public ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted) => new(Quarantine.Read(wanted));
 
     public ValueTask<KeyVersion[]> ReadIndexAsync(long after) => new([]); // the simulated disks have no holes
 
@@ -161,11 +161,11 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
         QuarantinedStore damaged,
         IRepairSource source,
         CancellationToken cancellationToken
-    ) => Kept.RepairAsync(damaged, source);
+    ) => Quarantine.RepairAsync(damaged, source);
 
-    public void Describe(QuarantinedStore store) => Kept.Describe(store);
+    public void UpdateDescription(QuarantinedStore store) => Quarantine.Describe(store);
 
-    public void Delete(QuarantinedStore store) => Kept.All.Remove(store);
+    public void Delete(QuarantinedStore store) => Quarantine.All.Remove(store);
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 

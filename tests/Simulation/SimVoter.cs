@@ -111,7 +111,7 @@ internal sealed class SimVoter(
         {
             try
             {
-                if (await voter.TakePlaceAsync())
+                if (await voter.JoinAsync())
                 {
                     return;
                 }

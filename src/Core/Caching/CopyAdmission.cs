@@ -60,7 +60,7 @@ internal sealed class CopyAdmission(CacheTable copies)
             return true;
         }
 
-        return _deletes.Any(deleted => entry.Version <= deleted.DeletedThrough && deleted.Holds(entry.Key));
+        return _deletes.Any(deleted => entry.Version <= deleted.DeletedThrough && deleted.Contains(entry.Key));
     }
 
     /// <summary>Records a change. Removes an older copy, and rejects older entries that arrive later.</summary>

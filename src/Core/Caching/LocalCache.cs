@@ -122,7 +122,7 @@ internal sealed class LocalCache
         int checkedKeys = 0;
         foreach (string key in _table.Keys)
         {
-            if (deleted.Holds(key))
+            if (deleted.Contains(key))
             {
                 lock (_lock)
                 {
@@ -194,7 +194,7 @@ internal sealed class LocalCache
     /// it, otherwise the maximum age for a second fetch. The entry can be too old, because the node's staleness bound
     /// can be longer than <paramref name="bound"/>. It can also be outdated by a change that this cache already knows.
     /// </summary>
-    public TimeSpan? NeedsFresher(in ReadResult result, TimeSpan bound)
+    public TimeSpan? MaxAgeForRefetch(in ReadResult result, TimeSpan bound)
     {
         if (result.Outcome != ReadOutcome.Found || result.Entry is null)
         {

@@ -60,7 +60,7 @@ public sealed class RequestBatcher<TRequest, TResponse>(
         Batch batch;
         lock (_lock)
         {
-            if (_fullBatches.Count == BatchLimits.MaxFull)
+            if (_fullBatches.Count == BatchLimits.MaxWaitingBatches)
             {
                 index = 0;
                 return null;
@@ -194,7 +194,7 @@ public static class BatchLimits
     public const int MaxRequests = 256;
 
     /// <summary>The maximum number of full batches that wait. Further requests are rejected.</summary>
-    public const int MaxFull = 16;
+    public const int MaxWaitingBatches = 16;
 
     /// <summary>The approximate maximum bytes of values in a response. The first value is always included.</summary>
     public const int MaxResponseBytes = 1 << 20;

@@ -42,7 +42,7 @@ internal readonly record struct FreshnessTimestamp
         other.IsLaterThan(one) ? other : one;
 
     /// <summary>Adds two ages. If one is unknown (<see cref="TimeSpan.MaxValue"/>), the sum is unknown too.</summary>
-    public static TimeSpan Sum(TimeSpan age, TimeSpan other) =>
+    public static TimeSpan AddAges(TimeSpan age, TimeSpan other) =>
         age >= TimeSpan.MaxValue - other ? TimeSpan.MaxValue : age + other;
 
     /// <summary>Returns whether this is later than <paramref name="other"/>; false if they are equal.</summary>

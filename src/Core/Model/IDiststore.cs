@@ -273,7 +273,7 @@ public sealed record DeletedKeys(
 )
 {
     /// <summary>Returns true if the range includes the key.</summary>
-    public bool Holds(string key)
+    public bool Contains(string key)
     {
         ArgumentNullException.ThrowIfNull(key);
         if (!key.StartsWith(Prefix, StringComparison.Ordinal))

@@ -138,7 +138,7 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
         }
         catch (Exception e) when (e is not OperationCanceledException || !cancellationToken.IsCancellationRequested)
         {
-            context.Log.CallLost(node, e.Message);
+            context.Log.CallFailed(node, e.Message);
             return (CallOutcome.NoAnswer, default);
         }
     }

@@ -207,7 +207,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// The progress of a learner's sync; <see langword="null"/> in any other role, or if the primary does not answer.
     /// Thread-safe.
     /// </summary>
-    public SyncEstimate? Sync =>
+    public SyncEstimate? SyncProgress =>
         _roleManager.Learner is { } learner && _observer.Primary is { } primary
             ? learner.Progress.Estimate(primary.Keys, primary.Applied.Sequence)
             : null;
@@ -337,7 +337,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// <summary>Reads many keys for a gateway from one state. The gateway fetches the other parts itself.</summary>
     public Task<SnapshotReply> BeginSnapshotAsync(MultiGetRequest query)
     {
-        SnapshotReply whenStopped = SnapshotReply.Without(SnapshotStatus.Unknown, Name);
+        SnapshotReply whenStopped = SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name);
         return _requests.ServeAsync(() => _snapshotReads.BeginAsync(query), whenStopped, CancellationToken.None);
     }
 

@@ -100,7 +100,7 @@ internal sealed class NodeGauges(Meter meter, string name)
         );
         meter.CreateObservableGauge<double>(
             "diststore.sync.progress",
-            () => node.Sync is { } sync ? [new(sync.Done, _node)] : [],
+            () => node.SyncProgress is { } sync ? [new(sync.Done, _node)] : [],
             unit: null,
             "The part of a sync that a learner has received, 0 to 1."
         );

@@ -41,7 +41,7 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
         }
         catch (Exception e) when (e is not OperationCanceledException || !context.Stopping.IsCancellationRequested)
         {
-            context.Log.RegistryLost(e.Message);
+            context.Log.RegistryCallFailed(e.Message);
             return new RoleResult(
                 RoleOutcome.Unavailable,
                 Name,

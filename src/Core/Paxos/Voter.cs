@@ -138,7 +138,7 @@ public sealed partial class Voter : IVoter
     /// </summary>
     /// <returns>False if the slot needs an update that did not succeed. The caller should try again.</returns>
     /// <exception cref="MetadataUnavailableException">No majority answers. The message says what to do.</exception>
-    public async Task<bool> TakePlaceAsync()
+    public async Task<bool> JoinAsync()
     {
         await _proposer.CheckClusterAsync(Id);
         MetadataValue? value = null;

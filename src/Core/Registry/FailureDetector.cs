@@ -100,7 +100,7 @@ internal sealed record FailureDetector
         if (view is not null)
         {
             beforePings = CommittedLog.Newest(view.History, stored.Committed, Committed);
-            afterPings = CommittedLog.After(beforePings, view.History, replies.Values, clock);
+            afterPings = CommittedLog.AfterPings(beforePings, view.History, replies.Values, clock);
         }
 
         bool haveAllReplied = members.All(replies.ContainsKey);
@@ -314,7 +314,7 @@ internal sealed record LearnerProgress(
 {
     /// <summary>Stands for the report of a learner that has not started under the view yet.</summary>
     public static readonly LearnerReport NoReport = new(
-        PagesTaken: 0,
+        PagesFetched: 0,
         WasFullySynced: false,
         IsFullSync: false,
         IsStreaming: false
@@ -335,8 +335,8 @@ internal sealed record LearnerProgress(
 
         return new LearnerProgress(
             Learner,
-            report.PagesTaken,
-            report.PagesTaken == PagesTaken ? StalledFor + elapsed : TimeSpan.Zero,
+            report.PagesFetched,
+            report.PagesFetched == PagesTaken ? StalledFor + elapsed : TimeSpan.Zero,
             report.WasFullySynced,
             report.WasFullySynced ? SyncedFor + elapsed : TimeSpan.Zero,
             now

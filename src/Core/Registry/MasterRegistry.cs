@@ -89,7 +89,7 @@ public sealed class MasterRegistry : IRegistry
     public async Task<StorageReport> CheckStorageAsync()
     {
         StorageReport report = await _storage.CheckAsync();
-        return report with { Awaited = _awaitedMaster?.Name, Older = _olderStore };
+        return report with { AwaitedMaster = _awaitedMaster?.Name, OlderStore = _olderStore };
     }
 
     /// <inheritdoc/>

@@ -76,7 +76,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
             if (hasApplied == false)
             {
                 ReportLoss(view, applied);
-                context.KeepStore(QuarantineReason.LostWrites, LossText(view, applied));
+                context.QuarantineStore(QuarantineReason.LostWrites, LossText(view, applied));
                 return false;
             }
 
@@ -138,7 +138,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
             {
                 ReportLoss(view, damaged.Applied);
                 string text = $"{LossText(view, damaged.Applied)}; also {damaged.Text}";
-                quarantine.Describe(damaged with { Reason = QuarantineReason.LostWrites, Text = text });
+                quarantine.UpdateDescription(damaged with { Reason = QuarantineReason.LostWrites, Text = text });
             }
         }
 

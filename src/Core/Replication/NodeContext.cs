@@ -110,7 +110,7 @@ internal sealed class NodeContext
     /// Returns the token for a call to a node. It is cancelled if this node stops, or if the called node was the
     /// primary and is lost.
     /// </summary>
-    public CancellationToken EndOfCallsTo(string node)
+    public CancellationToken CancellationForCallsTo(string node)
     {
         if (!Stopping.IsCancellationRequested && _primaries.TryGetValue(node, out PrimaryCalls primary))
         {
@@ -153,9 +153,9 @@ internal sealed class NodeContext
     /// <summary>Ends the node, so that its next start quarantines the store.</summary>
     /// <param name="reason">The reason, for programs.</param>
     /// <param name="text">The reason as a sentence without a full stop.</param>
-    public void KeepStore(QuarantineReason reason, string text)
+    public void QuarantineStore(QuarantineReason reason, string text)
     {
-        Quarantine.Keep(reason, text);
+        Quarantine.MarkForQuarantine(reason, text);
         Fail(new StoreQuarantinedException(text));
     }
 
@@ -191,11 +191,11 @@ internal sealed class NodeContext
     {
         try
         {
-            return await call(Transport).WaitAsync(timeout, Time, EndOfCallsTo(node));
+            return await call(Transport).WaitAsync(timeout, Time, CancellationForCallsTo(node));
         }
         catch (Exception e) when (e is not OperationCanceledException || !Stopping.IsCancellationRequested)
         {
-            Log.CallLost(node, e.Message);
+            Log.CallFailed(node, e.Message);
             return null;
         }
     }
@@ -209,7 +209,7 @@ internal sealed class NodeContext
         }
         catch (Exception e) when (e is not OperationCanceledException || !Stopping.IsCancellationRequested)
         {
-            Log.RegistryLost(e.Message);
+            Log.RegistryCallFailed(e.Message);
             return null;
         }
     }

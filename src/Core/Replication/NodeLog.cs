@@ -10,10 +10,10 @@ namespace Diststore.Core.Replication;
 internal static partial class NodeLog
 {
     [LoggerMessage(1, LogLevel.Debug, "A call to {Node} failed: {Reason}")]
-    public static partial void CallLost(this ILogger log, string node, string reason);
+    public static partial void CallFailed(this ILogger log, string node, string reason);
 
     [LoggerMessage(2, LogLevel.Debug, "The registry did not answer: {Reason}")]
-    public static partial void RegistryLost(this ILogger log, string reason);
+    public static partial void RegistryCallFailed(this ILogger log, string reason);
 
     [LoggerMessage(3, LogLevel.Error, "The node has failed and ends")]
     public static partial void Failed(this ILogger log, Exception reason);

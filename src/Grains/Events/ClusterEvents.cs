@@ -96,7 +96,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
 
     private IEnumerable<Measurement<double>> MeasureLastBackup()
     {
-        if (_log.LatestOf(EventRecorder.Backup) is not { } last)
+        if (_log.LatestOf(EventRecorder.BackupKind) is not { } last)
         {
             return [];
         }
@@ -141,7 +141,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     {
         EventPage known = _lastRead.GetValueOrDefault(node, EventPage.None);
         EventPage page = await peer.ReadEventsAsync(known.Log, known.Through);
-        EventDraft.Check(page.Events);
+        EventDraft.Validate(page.Events);
         _log.Add(page.Events);
         _lastRead[node] = page with { Events = [] };
     }

@@ -14,7 +14,7 @@ internal sealed class Http2Requests(HttpScheduler scheduler, TimeProvider time)
     /// <summary>
     /// The maximum number of requests of one connection. Clients expect at least 100 (RFC 9113, section 6.5.2).
     /// </summary>
-    public const int MaxAtOnce = 100;
+    public const int MaxConcurrentRequests = 100;
 
     /// <summary>
     /// The number of bytes of a response that Kestrel accepts from a request before it waits for the client.
@@ -50,7 +50,7 @@ internal sealed class Http2Requests(HttpScheduler scheduler, TimeProvider time)
     }
 
     /// <summary>Returns whether a request came by HTTP/2.</summary>
-    public static bool Includes(HttpRequest request) => HttpProtocol.IsHttp2(request.Protocol);
+    public static bool IsHttp2(HttpRequest request) => HttpProtocol.IsHttp2(request.Protocol);
 
     /// <summary>Serves a request on the scheduler.</summary>
     public async Task ServeAsync(HttpContext context, Func<HttpContext, Task> serve)

@@ -49,7 +49,7 @@ internal sealed class RequestStats : IRequestStats
     /// <summary>Serves a connection. Counts its bytes, and collects its counts when it ends.</summary>
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
     {
-        ConnectionStats stats = connection.Features.GetRequiredFeature<TrackedConnection>().Activity;
+        ConnectionStats stats = connection.Features.GetRequiredFeature<TrackedConnection>().Stats;
         IDuplexPipe transport = connection.Transport;
         connection.Transport = new CountedTransport(transport, stats);
         try
@@ -237,14 +237,14 @@ internal sealed class RequestStats : IRequestStats
         Volatile.Write(ref _collectedAt, now);
         _window.Advance(elapsed);
         _keyWindow.Advance(elapsed);
-        _total = _total.Times(_window.Decay);
-        _readLatencies.Decay(_window.Decay);
-        _writeLatencies.Decay(_window.Decay);
-        _keys.Decay(_keyWindow.Decay);
-        _keyReads *= _keyWindow.Decay;
+        _total = _total.Times(_window.OldCountsFactor);
+        _readLatencies.Decay(_window.OldCountsFactor);
+        _writeLatencies.Decay(_window.OldCountsFactor);
+        _keys.Decay(_keyWindow.OldCountsFactor);
+        _keyReads *= _keyWindow.OldCountsFactor;
         foreach (TrackedConnection connection in _connections.Open)
         {
-            Collect(connection.Activity, _window.Recent);
+            Collect(connection.Stats, _window.NewCountsFactor);
         }
 
         _readSampler.Adapt(_total.Reads / _window.Seconds);

@@ -14,7 +14,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     public ConnectionContext Connection => connection;
 
     /// <summary>The request counters of the connection.</summary>
-    public ConnectionStats Activity { get; } = new();
+    public ConnectionStats Stats { get; } = new();
 
     /// <summary>The timestamp at which the last request ended.</summary>
     public long LastEndedAt => Volatile.Read(ref _idleSince);
@@ -32,14 +32,14 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     public long? IdleSince => Volatile.Read(ref _running) == 0 ? Volatile.Read(ref _idleSince) : StalledSince;
 
     /// <summary>True if the client has sent a valid token, or needs none.</summary>
-    public bool IsKnown
+    public bool IsAuthenticated
     {
         get => Volatile.Read(ref _isKnown);
         set => Volatile.Write(ref _isKnown, value);
     }
 
     // Null if the connection must stay open. A connection without a valid token can always be closed.
-    private long? ClosableSince => IsKnown ? IdleSince : Volatile.Read(ref _idleSince);
+    private long? ClosableSince => IsAuthenticated ? IdleSince : Volatile.Read(ref _idleSince);
 
     private long? StalledSince => Progress.StalledSince ?? Http2?.StalledSince;
 
@@ -57,9 +57,9 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
         }
 
         // A connection without a valid token is closed first.
-        if (IsKnown != other.IsKnown)
+        if (IsAuthenticated != other.IsAuthenticated)
         {
-            return !IsKnown;
+            return !IsAuthenticated;
         }
 
         return since < other.ClosableSince;
@@ -100,7 +100,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     public bool TryClose()
     {
         bool hadNoRequest = Interlocked.CompareExchange(ref _running, Closed, 0) == 0;
-        return hadNoRequest || !IsKnown || StalledSince is not null;
+        return hadNoRequest || !IsAuthenticated || StalledSince is not null;
     }
 
     /// <summary>

@@ -212,7 +212,7 @@ public static class DiststoreHttp
         certificates.Observe(services.GetRequiredService<IMeterFactory>(), options.Name);
 
         // With this limit, HTTP/2 allows no more concurrent requests than HTTP/1.1, which has one for each connection.
-        int maxHttp2 = Math.Max(1, options.MaxConnections / Http2Requests.MaxAtOnce);
+        int maxHttp2 = Math.Max(1, options.MaxConnections / Http2Requests.MaxConcurrentRequests);
         var refusals = services.GetRequiredService<TlsRefusals>();
         var scheduler = services.GetRequiredService<HttpScheduler>();
         var https = new HttpsConnections(certificates, maxHttp2, scheduler, Time(services), refusals);
@@ -258,7 +258,7 @@ public static class DiststoreHttp
         kestrel.Limits.MinResponseDataRate = null;
 
         Http2Limits http2 = kestrel.Limits.Http2;
-        http2.MaxStreamsPerConnection = Http2Requests.MaxAtOnce;
+        http2.MaxStreamsPerConnection = Http2Requests.MaxConcurrentRequests;
         http2.InitialStreamWindowSize = Http2RequestWindowBytes;
         http2.InitialConnectionWindowSize = Http2ConnectionWindowBytes;
 

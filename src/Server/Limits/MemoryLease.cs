@@ -16,7 +16,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     internal MemoryUse Use { get; set; } = use;
 
     /// <summary>The reserved bytes. Guarded by the limiter's lock.</summary>
-    internal long Held { get; set; }
+    internal long HeldBytes { get; set; }
 
     /// <summary>True if the limiter has cancelled the transfer, because the client was too slow.</summary>
     public bool HasEnded => _tooSlow?.IsCancellationRequested == true;
@@ -25,7 +25,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     public bool TryAcquire(long bytes) => memory.TryAcquire(this, bytes);
 
     /// <summary>Increases the reservation to a number of bytes. Returns false if they do not fit.</summary>
-    public bool TryHold(long bytes) => bytes <= Held || memory.TryAcquire(this, bytes - Held);
+    public bool TryHold(long bytes) => bytes <= HeldBytes || memory.TryAcquire(this, bytes - HeldBytes);
 
     /// <summary>
     /// Waits in a queue until the bytes fit, then reserves them. Returns false after <paramref name="timeout"/>, and at
@@ -52,7 +52,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
 
     /// <summary>
     /// Requires a minimum transfer rate until <see cref="StopEnforcingRate"/>. The returned token is cancelled if the
-    /// client is too slow. The holder reports transferred bytes with <see cref="Progress"/>.
+    /// client is too slow. The holder reports transferred bytes with <see cref="ReportProgress"/>.
     /// </summary>
     public CancellationToken EnforceMinimumRate()
     {
@@ -67,7 +67,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     }
 
     /// <summary>Reports received or sent bytes.</summary>
-    public void Progress(long bytes) => Volatile.Write(ref _transferred, _transferred + bytes);
+    public void ReportProgress(long bytes) => Volatile.Write(ref _transferred, _transferred + bytes);
 
     /// <summary>Ends <see cref="EnforceMinimumRate"/>.</summary>
     public void StopEnforcingRate()
@@ -113,7 +113,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     internal bool IsSlow(TimeProvider time, long now)
     {
         TimeSpan window = time.GetElapsedTime(_windowStart, now);
-        if (window < MemoryLimiter.Grace)
+        if (window < MemoryLimiter.GracePeriod)
         {
             return false;
         }

@@ -26,7 +26,7 @@ internal enum MemoryUse
 /// <item>A lease that holds memory never waits for more, so there are no deadlocks. A request that gets no memory fails
 /// with <c>ApiProblem.Busy</c>. Only reads (<c>MemoryWait</c>) and streams that hold no memory can wait.</item>
 /// <item>Memory is scarce if more than half is reserved, and for <see cref="ScarcityPeriod"/> after a rejection. Then
-/// clients slower than <see cref="MinBytesPerSecond"/> are disconnected after <see cref="Grace"/>.</item>
+/// clients slower than <see cref="MinBytesPerSecond"/> are disconnected after <see cref="GracePeriod"/>.</item>
 /// </list>
 /// Health checks, metrics and cluster routes reserve nothing, so they always respond. Thread-safe.
 /// </summary>
@@ -45,7 +45,7 @@ internal sealed class MemoryLimiter : IDisposable
     public const int MaxWaiting = 100_000;
 
     /// <summary>The period over which the transfer rate is measured.</summary>
-    public static readonly TimeSpan Grace = TimeSpan.FromSeconds(10);
+    public static readonly TimeSpan GracePeriod = TimeSpan.FromSeconds(10);
 
     /// <summary>The time after a rejection during which memory counts as scarce.</summary>
     public static readonly TimeSpan ScarcityPeriod = TimeSpan.FromSeconds(5);
@@ -127,7 +127,7 @@ internal sealed class MemoryLimiter : IDisposable
         Waiter waiter;
         lock (_lock)
         {
-            if (lease.Held > 0)
+            if (lease.HeldBytes > 0)
             {
                 throw new InvalidOperationException("A lease that holds memory cannot wait for more.");
             }
@@ -160,12 +160,12 @@ internal sealed class MemoryLimiter : IDisposable
         {
             if (endsLease)
             {
-                bytes = lease.Held;
+                bytes = lease.HeldBytes;
                 _rateEnforced.Remove(lease);
             }
 
-            Debug.Assert(bytes <= lease.Held, "A lease releases more than it holds.");
-            lease.Held -= bytes;
+            Debug.Assert(bytes <= lease.HeldBytes, "A lease releases more than it holds.");
+            lease.HeldBytes -= bytes;
             _reserved[(int)lease.Use] -= bytes;
 
             while (_waiting.First?.Value is { } first && TryReserve(first.Lease, first.Bytes))
@@ -222,20 +222,20 @@ internal sealed class MemoryLimiter : IDisposable
     private bool TryReserve(MemoryLease lease, long bytes)
     {
         // A body of unknown length counts as small until it is too long.
-        bool becomesLarge = lease.Use == MemoryUse.SmallBody && lease.Held + bytes > SmallBodyBytes;
+        bool becomesLarge = lease.Use == MemoryUse.SmallBody && lease.HeldBytes + bytes > SmallBodyBytes;
         MemoryUse use = becomesLarge ? MemoryUse.LargeBody : lease.Use;
         bool isAlone = Total == 0;
 
         // Take the lease out of the totals and check it as a whole, because its use may change.
-        _reserved[(int)lease.Use] -= lease.Held;
-        bool fits = isAlone || Fits(use, lease.Held + bytes);
+        _reserved[(int)lease.Use] -= lease.HeldBytes;
+        bool fits = isAlone || Fits(use, lease.HeldBytes + bytes);
         if (fits)
         {
             lease.Use = use;
-            lease.Held += bytes;
+            lease.HeldBytes += bytes;
         }
 
-        _reserved[(int)lease.Use] += lease.Held;
+        _reserved[(int)lease.Use] += lease.HeldBytes;
         return fits;
     }
 

@@ -84,7 +84,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public bool RequiresToken => !_services.Tokens.IsOpen;
 
-    public CancellationToken Gone => _connection.ConnectionClosed;
+    public CancellationToken Disconnected => _connection.ConnectionClosed;
 
     private PipeReader Input => _connection.Transport.Input;
 
@@ -184,7 +184,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded)
     {
-        string? code = Errors.CodeOf(Errors.In(reply));
+        string? code = Errors.CodeOf(Errors.TextOf(reply));
         bool isRefused = code is "NOAUTH" or "NOPERM" or "WRONGPASS";
         bool isTransactionWithKeys = info.Name == "exec" && keys.Length > 0;
         bool isWrite = info.Writes || isTransactionWithKeys;
@@ -210,12 +210,12 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         if (accessesData && !isRefused)
         {
             _services.Stats.OnCommand(
-                _tracked.Activity,
+                _tracked.Stats,
                 isWrite,
                 keys,
                 _receivedAt,
                 isForwarded,
-                hasFailed: Errors.IsFailure(code)
+                hasFailed: Errors.IsClusterFailure(code)
             );
         }
     }
@@ -246,9 +246,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         _principal = principal;
         Rights = _services.Tokens.IsOpen ? Rights.Admin : RightsOf(principal);
         bool isAuthenticated = Rights != Rights.None;
-        _tracked.IsKnown = isAuthenticated;
+        _tracked.IsAuthenticated = isAuthenticated;
         _reader.IsTrusted = isAuthenticated;
-        _services.Stats.SetToken(_tracked.Activity, principal?.Name);
+        _services.Stats.SetToken(_tracked.Stats, principal?.Name);
         _onRevoked.Unregister();
         _onRevoked = principal is null ? default : AbortWhenCancelled(principal.Revoked);
     }
@@ -278,8 +278,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             long taken = _session.IsClosing ? read.Buffer.Length : TakeCommands(read.Buffer, maxWaitingBytes);
             bool isAllTaken = taken == read.Buffer.Length;
             Input.AdvanceTo(read.Buffer.GetPosition(taken));
-            _commandMemory?.Progress(taken);
-            _tracked.Activity.AddBytes(taken);
+            _commandMemory?.ReportProgress(taken);
+            _tracked.Stats.AddBytes(taken);
 
             bool isStopping = read.IsCanceled && _stopping.IsCancellationRequested;
             bool isEndOfInput = read.IsCompleted && isAllTaken;
@@ -409,9 +409,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             _commandMemory?.Dispose();
             _commandMemory = null;
         }
-        else if (_commandMemory?.Held > needed)
+        else if (_commandMemory?.HeldBytes > needed)
         {
-            _commandMemory.Release(_commandMemory.Held - needed);
+            _commandMemory.Release(_commandMemory.HeldBytes - needed);
         }
     }
 
@@ -454,7 +454,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         RespWriter replies = _session.Replies;
 
         // Replies count as progress too, because a client that has sent all its commands only reads.
-        _commandMemory?.Progress(replies.Length);
+        _commandMemory?.ReportProgress(replies.Length);
         _sending = WriteAsync(replies.Written, _replyMemory);
         _replyMemory = null;
         replies.Clear();
@@ -538,7 +538,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 }
 
                 Interlocked.Increment(ref _sentPieces);
-                memory?.Progress(piece.Length);
+                memory?.ReportProgress(piece.Length);
             }
         }
     }
@@ -595,7 +595,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     // disconnected.
     private bool TryHold(ref MemoryLease? lease, long bytes, MemoryUse use)
     {
-        long heldBytes = lease?.Held ?? 0;
+        long heldBytes = lease?.HeldBytes ?? 0;
         if (bytes <= heldBytes + FreeBytes)
         {
             return true;

@@ -156,7 +156,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
         }
         catch (StoreOpenException exception) when (exception.IsDamaged)
         {
-            quarantine.KeepDamaged(exception.Message);
+            quarantine.MarkDamagedForQuarantine(exception.Message);
             RocksStore empty = RocksStore.Open(options);
             string folder = quarantine.PathOf(quarantine.All[^1]);
             LogQuarantined(_logger, _settings.Name, folder, exception.Message);

@@ -91,7 +91,7 @@ internal static class OfflineOperations
             report = RestoreBackup(settings, backupFile);
         }
 
-        BegunCluster cluster = BeginCluster(settings);
+        NewClusterStore cluster = BeginCluster(settings);
         string unit = cluster.State.Entries == 1 ? "key" : "keys";
         report += $" The new cluster starts with {FormatCount(cluster.State.Entries)} {unit}.";
         if (settings.Cluster.Join.Count == 0)
@@ -139,7 +139,7 @@ internal static class OfflineOperations
 
     // The view names this node as the only master. Otherwise nodes that start before it would elect a master with an
     // empty store.
-    private static MasterView CreateFirstView(SiloSettings settings, BegunCluster cluster) =>
+    private static MasterView CreateFirstView(SiloSettings settings, NewClusterStore cluster) =>
         new(
             Epoch: cluster.State.HighestEpoch + 1,
             History: Guid.NewGuid(),
@@ -230,11 +230,11 @@ internal static class OfflineOperations
         }
     }
 
-    private static BegunCluster BeginCluster(SiloSettings settings)
+    private static NewClusterStore BeginCluster(SiloSettings settings)
     {
         try
         {
-            return RocksStore.BeginCluster(OptionsOf(settings));
+            return RocksStore.StartNewCluster(OptionsOf(settings));
         }
         catch (StoreOpenException exception)
         {

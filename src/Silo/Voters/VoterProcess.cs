@@ -211,7 +211,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     {
         try
         {
-            bool hasSlot = await _own.RunAsync(static voter => voter.TakePlaceAsync());
+            bool hasSlot = await _own.RunAsync(static voter => voter.JoinAsync());
             return hasSlot ? null : "the voters are changing";
         }
         catch (Exception exception) when (exception is MetadataUnavailableException or IOException)

@@ -226,7 +226,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     private void Take(Entry entry)
     {
         _sequence = entry.Version.Sequence;
-        if (InternalKeys.Is(entry.Key))
+        if (InternalKeys.IsInternal(entry.Key))
         {
             _memories[entry.Key] = entry;
             return;

@@ -35,7 +35,7 @@ public sealed class TestServer : IAsyncDisposable
 
     internal FakeStore Store { get; }
 
-    internal FakeStats Activity => (FakeStats)Services.GetRequiredService<IClusterStats>();
+    internal FakeStats Stats => (FakeStats)Services.GetRequiredService<IClusterStats>();
 
     internal TestLog Log { get; }
 

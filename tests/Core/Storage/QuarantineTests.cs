@@ -84,7 +84,7 @@ public sealed class QuarantineTests : IDisposable
                 await store.PutLocalOnlyAsync(new Entry($"{i}", new byte[100], "text/plain", LogPosition.Zero));
             }
 
-            ((IQuarantine)store).Keep(QuarantineReason.LostWrites, "a reason");
+            ((IQuarantine)store).MarkForQuarantine(QuarantineReason.LostWrites, "a reason");
         }
 
         await using RocksStore empty = _folder.Open();
@@ -100,7 +100,7 @@ public sealed class QuarantineTests : IDisposable
         await using (RocksStore store = _folder.Open())
         {
             await store.PutLocalOnlyAsync(new Entry("a", [1], null, LogPosition.Zero));
-            ((IQuarantine)store).Keep(QuarantineReason.Damaged, "a reason");
+            ((IQuarantine)store).MarkForQuarantine(QuarantineReason.Damaged, "a reason");
         }
 
         using (RocksDbSharp.RocksDb db = _folder.OpenDatabase())
@@ -135,7 +135,7 @@ public sealed class QuarantineTests : IDisposable
 
         File.WriteAllText(Path.Combine(_folder.Options.Path, "diststore.damaged"), "a reason");
         Assert.True(Assert.Throws<StoreOpenException>(_folder.Open).IsDamaged);
-        Kept.KeepDamaged("a reason");
+        Kept.MarkDamagedForQuarantine("a reason");
         await using (RocksStore empty = _folder.Open())
         {
             Assert.Equal(
@@ -145,7 +145,7 @@ public sealed class QuarantineTests : IDisposable
         }
 
         File.Delete(Path.Combine(_folder.Options.Path, "CURRENT"));
-        Kept.KeepDamaged("another reason");
+        Kept.MarkDamagedForQuarantine("another reason");
         await using RocksStore next = _folder.Open();
         Assert.Equal((2, Guid.Empty, true), (Kept.All.Count, Kept.All[1].StoreId, Kept.All[1].HasDamagedData));
     }
@@ -154,7 +154,7 @@ public sealed class QuarantineTests : IDisposable
     {
         await using RocksStore store = _folder.Open();
         await store.WriteAsync((key, "1"));
-        ((IQuarantine)store).Keep(QuarantineReason.LostWrites, "a reason");
+        ((IQuarantine)store).MarkForQuarantine(QuarantineReason.LostWrites, "a reason");
         Assert.True(store.IsMarkedForQuarantine);
         return (store.Id, store.State);
     }

@@ -156,7 +156,7 @@ public sealed class StoreStateTests
         var page = new KeyPage([Entry(3, 2)], true, new LogPosition(4, 20), floor);
         (bool taken, StoreState otherwise) = Partly.EvaluatePage(epoch, after, page);
         Assert.Equal((isTaken, cursor), (taken, otherwise.Cursor?.After));
-        Assert.False(Some.EvaluatePage(4, null, page).IsTaken); // no full sync is under way
+        Assert.False(Some.EvaluatePage(4, null, page).IsAccepted); // no full sync is under way
     }
 
     [Fact]
@@ -207,7 +207,7 @@ public sealed class StoreStateTests
     [Fact]
     public void Tombstones_after_the_applied_position_are_kept()
     {
-        Assert.Equal((2, 0), (Some.CompactsThrough(9), Some.CompactsThrough(1)));
+        Assert.Equal((2, 0), (Some.CompactableThrough(9), Some.CompactableThrough(1)));
         Assert.Equal(
             (5, 5),
             (

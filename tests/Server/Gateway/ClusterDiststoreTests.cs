@@ -243,7 +243,7 @@ public sealed class ClusterDiststoreTests
     {
         var nodes = new FakeNodes("a");
         var reads = new List<Task<ReadResult>>();
-        for (int i = 0; i < BatchLimits.MaxConcurrentCalls + (BatchLimits.MaxRequests * BatchLimits.MaxFull); i++)
+        for (int i = 0; i < BatchLimits.MaxConcurrentCalls + (BatchLimits.MaxRequests * BatchLimits.MaxWaitingBatches); i++)
         {
             reads.Add(nodes.Store.GetAsync($"{i}").AsTask());
         }

@@ -89,14 +89,14 @@ public sealed class EventLogTests
             )
         );
         ClusterEvent cut = Assert.Single(_log.Latest(1));
-        EventDraft.Check([cut]);
+        EventDraft.Validate([cut]);
         Assert.Equal(EventDraft.MaxLength, cut.Text.Length);
         Assert.EndsWith("\U0001F600…", cut.Detail, StringComparison.Ordinal);
         Assert.Throws<ArgumentException>(() =>
-            EventDraft.Check([cut with { Id = new string('x', EventDraft.MaxLength + 1) }])
+            EventDraft.Validate([cut with { Id = new string('x', EventDraft.MaxLength + 1) }])
         );
         Assert.ThrowsAny<ArgumentException>(() =>
-            EventDraft.Check([.. Enumerable.Repeat(cut, IClusterEvents.MaxEvents + 1)])
+            EventDraft.Validate([.. Enumerable.Repeat(cut, IClusterEvents.MaxEvents + 1)])
         );
     }
 

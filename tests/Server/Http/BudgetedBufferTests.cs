@@ -26,15 +26,15 @@ public sealed class BudgetedBufferTests : IDisposable
         for (int i = 0; i < 60_000; i++)
         {
             Assert.Equal(BufferResult.Done, buffer.Append([(byte)i]));
-            if (reserved.LastOrDefault() != lease.Held)
+            if (reserved.LastOrDefault() != lease.HeldBytes)
             {
-                reserved.Add(lease.Held);
+                reserved.Add(lease.HeldBytes);
             }
         }
 
         Assert.Equal([4096, 8192, 16_384, 32_768, expected == 60_000 ? 60_000 : 65_536], reserved);
         Assert.Equal(Enumerable.Range(0, 60_000).Select(static i => (byte)i), buffer.ToArray());
-        Assert.Equal(60_000, lease.Held);
+        Assert.Equal(60_000, lease.HeldBytes);
     }
 
     [Fact]
@@ -45,7 +45,7 @@ public sealed class BudgetedBufferTests : IDisposable
             using MemoryLease lease = _memory.OpenForBody(length);
             using var buffer = new BudgetedBuffer(lease, Max, length);
             Assert.Equal(BufferResult.Done, buffer.Append(new byte[length]));
-            Assert.Equal(length, lease.Held);
+            Assert.Equal(length, lease.HeldBytes);
             Assert.Equal(length, buffer.ToArray().Length);
             Assert.Same(buffer.ToArray(), buffer.ToArray());
             Assert.Equal(BufferResult.TooLong, buffer.Append([1]));
@@ -75,14 +75,14 @@ public sealed class BudgetedBufferTests : IDisposable
                         Assert.Equal(BufferResult.Done, buffer.Append(all.AsSpan(at, piece)));
                         at += piece;
                         Assert.InRange(
-                            lease.Held,
+                            lease.HeldBytes,
                             at,
                             Math.Min(Math.Max(2 * at, BudgetedBuffer.FirstBytes), at + MemoryLimiter.StepBytes)
                         );
                     }
 
                     Assert.Equal(all, buffer.ToArray());
-                    Assert.Equal(length, lease.Held);
+                    Assert.Equal(length, lease.HeldBytes);
                 }
             );
 }

@@ -38,7 +38,7 @@ public sealed class ConnectionLimitTests
         Task served = limit.ServeAsync(unread, connection =>
         {
             TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
-            tracked.IsKnown = true;
+            tracked.IsAuthenticated = true;
             Assert.True(tracked.TryBegin());
             return tracked.Progress.WaitForReaderAsync(new ValueTask<FlushResult>(unread.Flush.Task)).AsTask();
         });
@@ -60,7 +60,7 @@ public sealed class ConnectionLimitTests
         Task served = limit.ServeAsync(slow, connection =>
         {
             tracked = connection.Features.Get<TrackedConnection>()!;
-            tracked.IsKnown = true;
+            tracked.IsAuthenticated = true;
             Assert.True(tracked.TryBegin());
             return slow.Flush.Task;
         });
@@ -99,7 +99,7 @@ public sealed class ConnectionLimitTests
         await using var connection = new Connection();
         Task served = limit.ServeAsync(connection, _ => connection.Flush.Task);
         TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
-        (tracked.IsKnown, tracked.Http2) = (true, new Http2Requests(new HttpScheduler(), _time));
+        (tracked.IsAuthenticated, tracked.Http2) = (true, new Http2Requests(new HttpScheduler(), _time));
         ClientProgress[] clients = [await BeginAsync(), await BeginAsync()];
         clients[0].WaitForBody();
         _time.AdvanceSeconds((int)ClientProgress.ContendedStallTimeout.TotalSeconds);
@@ -132,7 +132,7 @@ public sealed class ConnectionLimitTests
         await using var connection = new Connection();
         Task served = limit.ServeAsync(connection, _ => connection.Flush.Task);
         TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
-        tracked.IsKnown = true;
+        tracked.IsAuthenticated = true;
         Assert.True(tracked.TryBegin() && tracked.TryBegin());
         tracked.End();
         Assert.False(await TryEnterAsync(limit));
@@ -158,7 +158,7 @@ public sealed class ConnectionLimitTests
                 return limit.ServeAsync(one, connection =>
                 {
                     TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
-                    tracked.IsKnown = one != unknown;
+                    tracked.IsAuthenticated = one != unknown;
                     Assert.True(one == idle || tracked.TryBegin());
                     return one.Flush.Task;
                 });

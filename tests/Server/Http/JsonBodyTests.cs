@@ -184,7 +184,7 @@ public sealed class JsonBodyTests
         using (MemoryLease lease = memory.Open(MemoryUse.SmallBody))
         {
             Assert.Null(TransactionBody.Read(body, MaxValueBytes + 1, lease, out _));
-            Assert.InRange(lease.Held, MaxValueBytes + 1, body.Length);
+            Assert.InRange(lease.HeldBytes, MaxValueBytes + 1, body.Length);
             Assert.Equal(413, TransactionBody.Read(body, MaxValueBytes, lease, out _)!.Status);
         }
 

@@ -165,7 +165,7 @@ public sealed class MemoryLimiterTests : IDisposable
         {
             for (int second = 0; second < seconds; second++)
             {
-                fast.Progress(MemoryLimiter.MinBytesPerSecond);
+                fast.ReportProgress(MemoryLimiter.MinBytesPerSecond);
                 _time.AdvanceSeconds(1);
             }
         }

@@ -72,12 +72,12 @@ public sealed class MonitoringTests
         for (double now = 0; now < 30; now += step)
         {
             window.Advance(step);
-            count = (count * window.Decay) + (100 * step * window.Recent);
+            count = (count * window.OldCountsFactor) + (100 * step * window.NewCountsFactor);
         }
 
         Assert.Equal(100, count / window.Seconds, precision: 6);
         window.Advance(30);
-        Assert.InRange(count * window.Decay / window.Seconds, 0, 0.01);
+        Assert.InRange(count * window.OldCountsFactor / window.Seconds, 0, 0.01);
     }
 
     [Fact]

@@ -294,7 +294,7 @@ public sealed class MultiGetRoutesTests : IAsyncLifetime
         Answer refused = await _server.SendAsync("POST", "/v1/read", Json, "{\"keys\":[\"a\",\"b\"]}");
         Assert.Equal(503, refused.Status);
         Assert.Contains("urn:diststore:problem:busy", refused.Body, StringComparison.Ordinal);
-        Assert.Equal(others.Held, memory.ReservedBytes);
+        Assert.Equal(others.HeldBytes, memory.ReservedBytes);
     }
 
     [Fact]

@@ -125,7 +125,7 @@ public sealed class StatsTests : IAsyncLifetime
     [Fact]
     public async Task A_learner_and_a_silent_node_are_shown()
     {
-        _server.Activity.Cluster = new ClusterStats(
+        _server.Stats.Cluster = new ClusterStats(
             "b",
             [
                 new MemberStats(ProcessStats.None("a"), IsGateway: true, IsReachable: true),
@@ -151,7 +151,7 @@ public sealed class StatsTests : IAsyncLifetime
         Assert.Equal(JsonValueKind.Null, processes[1].GetProperty("disk").ValueKind);
         Assert.False(processes[1].GetProperty("reachable").GetBoolean());
 
-        _server.Activity.Cluster = new ClusterStats("", []);
+        _server.Stats.Cluster = new ClusterStats("", []);
         Assert.Equal(503, (await _server.SendAsync("GET", "/v1/activity", "Authorization: Bearer shop\r\n")).Status);
     }
 

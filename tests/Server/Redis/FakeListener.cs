@@ -28,7 +28,7 @@ internal sealed class FakeListener : IClient
 
     public bool RequiresToken => false;
 
-    public CancellationToken Gone => CancellationToken.None;
+    public CancellationToken Disconnected => CancellationToken.None;
 
     /// <summary>Executes a command, and drops its replies. Returns the error, or null.</summary>
     public async Task<string?> ExecuteAsync(string command)

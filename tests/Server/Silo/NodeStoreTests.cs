@@ -33,7 +33,7 @@ public sealed class NodeStoreTests : IDisposable
         )
         {
             await first.Current!.PutLocalOnlyAsync(new Entry("here", [1], null, LogPosition.Zero));
-            ((IQuarantine)first.Current).Keep(QuarantineReason.Damaged, "a reason");
+            ((IQuarantine)first.Current).MarkForQuarantine(QuarantineReason.Damaged, "a reason");
         }
 
         DataDirectory.Acquire(_folder.Path).Dispose(); // moves the store

@@ -25,7 +25,7 @@ public readonly record struct ChangeFilter(
     public bool Matches(string key)
     {
         ArgumentNullException.ThrowIfNull(key);
-        if (InternalKeys.Is(key))
+        if (InternalKeys.IsInternal(key))
         {
             return false;
         }

@@ -5,7 +5,7 @@ using System.Text;
 namespace Diststore.Core.Model.Entries;
 
 /// <summary>
-/// Reads and writes values that are signed 64-bit integers in decimal text, as <see cref="Text"/> formats them.
+/// Reads and writes values that are signed 64-bit integers in decimal text, as <see cref="Format"/> formats them.
 /// </summary>
 internal static class IntegerValue
 {
@@ -32,7 +32,7 @@ internal static class IntegerValue
     }
 
     /// <summary>Formats a number as decimal text.</summary>
-    public static byte[] Text(long number) => Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));
+    public static byte[] Format(long number) => Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));
 
     // Accepts only the text that formatting the number would give. So it rejects a plus sign, blanks, leading zeros and
     // -0.

@@ -24,7 +24,7 @@ public static class InternalKeys
     private static readonly int ShortKeyLength = 1 + Base64Url.GetEncodedLength(ShortHashBytes);
 
     /// <summary>Returns whether a key is internal.</summary>
-    public static bool Is(string key)
+    public static bool IsInternal(string key)
     {
         ArgumentNullException.ThrowIfNull(key);
         return key.Length > 0 && key[0] == '\0';
@@ -58,8 +58,8 @@ public static class InternalKeys
     }
 
     /// <summary>Returns whether a key is that of an <see cref="IdempotencyRecord"/>.</summary>
-    public static bool IsIdempotencyRecord(string key) => Is(key) && key.Length == 1 + (2 * HashBytes);
+    public static bool IsIdempotencyRecord(string key) => IsInternal(key) && key.Length == 1 + (2 * HashBytes);
 
     /// <summary>Returns whether a key is that of a <see cref="ShortIdempotencyRecord"/>.</summary>
-    public static bool IsShortIdempotencyRecord(string key) => Is(key) && key.Length == ShortKeyLength;
+    public static bool IsShortIdempotencyRecord(string key) => IsInternal(key) && key.Length == ShortKeyLength;
 }

@@ -95,7 +95,7 @@ public sealed class KeySpace
     /// <summary>
     /// Counts the working memory of a command, in bytes, so that many such commands do not hold up a batch.
     /// </summary>
-    public void Spend(long bytes) => UsedBytes += bytes;
+    public void AddUsedBytes(long bytes) => UsedBytes += bytes;
 
     /// <summary>Stores a value, which must not change afterwards.</summary>
     public void Put(string key, byte[] value, string? contentType, DateTimeOffset? expiresAt) =>
@@ -129,7 +129,7 @@ public sealed class KeySpace
     }
 
     /// <summary>Begins the next command.</summary>
-    internal void Begin() => _undo.Clear();
+    internal void BeginCommand() => _undo.Clear();
 
     private KeyState StateOf(string key) => _changed.TryGetValue(key, out KeyState state) ? state : _stored[key];
 

@@ -21,7 +21,7 @@ public sealed record MultiGetRequest([property: Id(0)] string[] Keys, [property:
     /// <summary>
     /// Converts a limit for the bytes of values into a limit for entries, by adding the largest overhead of each key.
     /// </summary>
-    internal long EntryBytes(long valueBytes) => valueBytes + ((long)Keys.Length * MaxOverheadBytes);
+    internal long EntryBytesFor(long valueBytes) => valueBytes + ((long)Keys.Length * MaxOverheadBytes);
 }
 
 /// <summary>The result of a <see cref="MultiGetRequest"/>.</summary>
@@ -38,7 +38,7 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
         new(failure with { Entry = null, RemainingTimeToLive = null, Origin = null }, Entries: [], Next: null);
 
     /// <summary>Returns how many of the first entries fit into a limit for their values; at least one.</summary>
-    internal static int Fit(IEnumerable<Entry?> entries, long valueBytes)
+    internal static int CountThatFit(IEnumerable<Entry?> entries, long valueBytes)
     {
         long bytes = 0;
         int count = 0;
@@ -74,7 +74,7 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
     {
         if (reply?.Status == SnapshotStatus.Read && entries is not null)
         {
-            TimeSpan age = FreshnessTimestamp.Sum(reply.Age, elapsed);
+            TimeSpan age = FreshnessTimestamp.AddAges(reply.Age, elapsed);
             var read = new ReadResult(ReadOutcome.Found, Entry: null, name, Age: age, Forwarding: Forwarding.Request);
             int? next = entries.Count < keys ? entries.Count : null;
             return new MultiGetResult(read, entries, next);
@@ -93,7 +93,7 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
     /// <summary>Creates the result from reads of single keys. It fails if one of them failed.</summary>
     internal static MultiGetResult Of(IReadOnlyList<ReadResult> results, string name, int keys)
     {
-        int count = Fit(results.Select(static result => result.Entry), MultiGetRequest.MaxValueBytes);
+        int count = CountThatFit(results.Select(static result => result.Entry), MultiGetRequest.MaxValueBytes);
         ReadResult[] included = [.. results.Take(count)];
         int failedIndex = Array.FindIndex(included, static result => !IsKnown(result));
         if (failedIndex >= 0)

@@ -35,7 +35,7 @@ public sealed record Write(
 )
 {
     /// <summary>Writes above this size in bytes wait in their own queue. They do not delay short ones.</summary>
-    public const int LongBytes = 64 << 10;
+    public const int LongWriteBytes = 64 << 10;
 
     /// <summary>The approximate memory of this write, in bytes.</summary>
     public int SizeBytes => Entry.OverheadBytes + (sizeof(char) * Key.Length) + (Value?.Length ?? 0);

@@ -56,7 +56,7 @@ public sealed record Availability(
         Refusal is WriteRefusal.QuotaReached or WriteRefusal.RedisQuotaReached or WriteRefusal.IdempotencyFull;
 
     /// <summary>True if writes may need a forced election before they are acknowledged again.</summary>
-    internal bool MayNeedForce =>
+    internal bool MayNeedForcedElection =>
         Refusal
             is WriteRefusal.HistoryContested
                 or WriteRefusal.MastersMissing

@@ -69,7 +69,7 @@ public sealed record ClusterObservation
     public bool HasLiveMasterStore { get; init; }
 
     /// <summary>The name of a node that has quarantined a damaged store, if any.</summary>
-    public string? DamagedAt { get; init; }
+    public string? DamagedNode { get; init; }
 
     /// <summary>
     /// A description of the data that the damaged store still lacks after its repair; <see langword="null"/> if it was

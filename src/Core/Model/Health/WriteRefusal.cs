@@ -92,12 +92,12 @@ internal static class RefusalText
         string inSync = string.Join(", ", inSyncSet.Select(static master => master.Name));
         return refusal switch
         {
-            WriteRefusal.NoMasters when observation.DamagedAt is { } node =>
+            WriteRefusal.NoMasters when observation.DamagedNode is { } node =>
                 $"there are no masters, and none were elected: {OfDamage(node, observation.LostByDamage)}",
             WriteRefusal.NoMasters => $"there are no masters, and none were elected: {OfRegistry(observation)}",
             WriteRefusal.ClustersDiffer => observation.Conflict!,
             WriteRefusal.HistoryContested => Contested,
-            WriteRefusal.MastersMissing when observation.DamagedAt is { } node =>
+            WriteRefusal.MastersMissing when observation.DamagedNode is { } node =>
                 $"no in-sync master is alive ({inSync}): {OfDamage(node, observation.LostByDamage)}",
             WriteRefusal.MastersMissing => $"no in-sync master is alive ({inSync})",
             WriteRefusal.ViewLost => "the registry has lost the view of the masters, "

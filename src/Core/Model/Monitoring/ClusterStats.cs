@@ -7,14 +7,14 @@ namespace Diststore.Core.Model.Monitoring;
 public sealed record ClusterStats([property: Id(0)] string Node, [property: Id(1)] MemberStats[] Members);
 
 /// <summary>The statistics of one node or gateway.</summary>
-/// <param name="Activity">Its statistics. All numbers are zero if it did not answer.</param>
+/// <param name="Stats">Its statistics. All numbers are zero if it did not answer.</param>
 /// <param name="IsGateway">True if it is a gateway.</param>
 /// <param name="IsReachable">True if it answered.</param>
 /// <param name="Sync">Its progress if it is a learner.</param>
 /// <param name="Disk">The disk of a node; <see langword="null"/> for a gateway or a silent node.</param>
 [GenerateSerializer, Immutable, Alias("diststore.memberactivity")]
 public sealed record MemberStats(
-    [property: Id(0)] ProcessStats Activity,
+    [property: Id(0)] ProcessStats Stats,
     [property: Id(1)] bool IsGateway,
     [property: Id(2)] bool IsReachable,
     [property: Id(3)] SyncEstimate? Sync = null,

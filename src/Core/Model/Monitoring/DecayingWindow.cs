@@ -16,16 +16,16 @@ public sealed class DecayingWindow(TimeSpan length)
     public double Seconds => Math.Max(1, _seconds);
 
     /// <summary>The factor for all counts from before the last step.</summary>
-    public double Decay { get; private set; } = 1;
+    public double OldCountsFactor { get; private set; } = 1;
 
     /// <summary>The factor for counts that are spread over the last step.</summary>
-    public double Recent { get; private set; } = 1;
+    public double NewCountsFactor { get; private set; } = 1;
 
     /// <summary>Advances the window by one step, and computes the factors for that step.</summary>
     public void Advance(double seconds)
     {
-        Decay = Math.Exp(-seconds / _averageAge);
-        Recent = seconds > 0 ? _averageAge * (1 - Decay) / seconds : 1;
-        _seconds = (_seconds * Decay) + (seconds * Recent);
+        OldCountsFactor = Math.Exp(-seconds / _averageAge);
+        NewCountsFactor = seconds > 0 ? _averageAge * (1 - OldCountsFactor) / seconds : 1;
+        _seconds = (_seconds * OldCountsFactor) + (seconds * NewCountsFactor);
     }
 }

@@ -25,7 +25,7 @@ public sealed record EventDraft(string Kind, EventLevel Level, string Text, stri
 
     /// <summary>Checks events from another node.</summary>
     /// <exception cref="ArgumentException">There are too many, or a text is too long.</exception>
-    public static void Check(ClusterEvent[] events)
+    public static void Validate(ClusterEvent[] events)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(events.Length, IClusterEvents.MaxEvents);
         if (events.Any(HasTooLongText))

@@ -21,7 +21,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     public const string DroppedByPrimary = "the primary lost the other master";
 
     /// <summary>The kind of the event of a complete backup.</summary>
-    public const string Backup = "backup";
+    public const string BackupKind = "backup";
 
     private const string ContestedKind = "contested";
     private const string DiskKind = "disk";
@@ -108,7 +108,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
                 );
                 break;
             default:
-                Info(Backup, $"{request.Node} sent a backup", requestedBy);
+                Info(BackupKind, $"{request.Node} sent a backup", requestedBy);
                 break;
         }
     }

@@ -72,18 +72,18 @@ public interface IRegistry
 /// <summary>The state of the registry and its storage.</summary>
 /// <param name="View">The stored view; <see langword="null"/> if there is none.</param>
 /// <param name="IsWritable">True if the storage accepts writes.</param>
-/// <param name="Awaited">
+/// <param name="AwaitedMaster">
 /// The name of the master that must reply before the registry restores a lost view, if any.
 /// </param>
-/// <param name="Older">
+/// <param name="OlderStore">
 /// The store that was refused as the primary because acknowledged writes are missing in it, if any.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.storagereport")]
 public sealed record StorageReport(
     [property: Id(0)] MasterView? View,
     [property: Id(1)] bool IsWritable,
-    [property: Id(2)] string? Awaited = null,
-    [property: Id(3)] OlderStore? Older = null
+    [property: Id(2)] string? AwaitedMaster = null,
+    [property: Id(3)] OlderStore? OlderStore = null
 );
 
 /// <summary>The reply to an operator.</summary>

@@ -83,7 +83,7 @@ public sealed record Batch(
     /// <summary>The changes that users may see: all except internal rows.</summary>
     public IEnumerable<ChangedKey> Changes =>
         Entries
-            .Where(static entry => !InternalKeys.Is(entry.Key))
+            .Where(static entry => !InternalKeys.IsInternal(entry.Key))
             .Select(static entry => new ChangedKey(entry.Key, entry.Version));
 }
 
@@ -148,13 +148,13 @@ public sealed record LogRequest([property: Id(0)] MasterView View, [property: Id
 public sealed record LogReply([property: Id(0)] LogPresence Presence, [property: Id(1)] MasterView? View);
 
 /// <summary>A learner's progress in its view.</summary>
-/// <param name="PagesTaken">Pages that it has fetched in this sync.</param>
+/// <param name="PagesFetched">Pages that it has fetched in this sync.</param>
 /// <param name="WasFullySynced">True if it has caught up with the primary at least once.</param>
 /// <param name="IsFullSync">True if it fetches all data, and not only changes.</param>
 /// <param name="IsStreaming">True if it receives batches.</param>
 [GenerateSerializer, Immutable, Alias("diststore.learnerreport")]
 public sealed record LearnerReport(
-    [property: Id(0)] long PagesTaken,
+    [property: Id(0)] long PagesFetched,
     [property: Id(1)] bool WasFullySynced,
     [property: Id(2)] bool IsFullSync,
     [property: Id(3)] bool IsStreaming
@@ -185,7 +185,7 @@ public sealed record LearnerReport(
 /// <param name="RequiresToken">True if its HTTP API requires a bearer token.</param>
 /// <param name="Voters">The voters that it sees; <see langword="null"/> if it is not a voter.</param>
 /// <param name="Committed">The newest position of its view's history that it knows to be applied on a master.</param>
-/// <param name="Kept">Its quarantined stores; <see langword="null"/> for none.</param>
+/// <param name="QuarantinedStores">Its quarantined stores; <see langword="null"/> for none.</param>
 /// <param name="VerifiedThrough">
 /// The applied position at which its last scrub found its store intact; zero for none.
 /// </param>
@@ -220,7 +220,7 @@ public sealed record PingReply(
     [property: Id(21)] bool RequiresToken = false,
     [property: Id(22)] VoterReport? Voters = null,
     [property: Id(23)] LogPosition Committed = default,
-    [property: Id(24)] QuarantinedStore[]? Kept = null,
+    [property: Id(24)] QuarantinedStore[]? QuarantinedStores = null,
     [property: Id(25)] LogPosition VerifiedThrough = default,
     [property: Id(26)] bool IsEligible = true,
     [property: Id(27)] DateTimeOffset Clock = default,
@@ -233,7 +233,7 @@ public sealed record PingReply(
     public bool CanTakeRole => IsEligible && !IsLeaving;
 
     /// <summary>The node's quarantined stores that are damaged and may hold replicated entries.</summary>
-    public IEnumerable<QuarantinedStore> DamagedStores => Kept?.Where(static store => store.HasDamagedData) ?? [];
+    public IEnumerable<QuarantinedStore> DamagedStores => QuarantinedStores?.Where(static store => store.HasDamagedData) ?? [];
 
     /// <summary>
     /// A description of the data that a damaged store still lacks after an incomplete repair; <see langword="null"/> if

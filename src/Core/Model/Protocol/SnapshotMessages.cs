@@ -43,14 +43,14 @@ public sealed record SnapshotReply(
 )
 {
     /// <summary>Creates a reply without entries.</summary>
-    internal static SnapshotReply Without(SnapshotStatus status, string node, MasterView? view = null) =>
+    internal static SnapshotReply WithoutEntries(SnapshotStatus status, string node, MasterView? view = null) =>
         new(status, Entries: [], Count: 0, node, View: view);
 
     /// <summary>Returns all entries, or <see langword="null"/> if a part could not be fetched.</summary>
     /// <param name="fetchPart">
     /// Fetches a part. Its arguments are the node, the continuation id and the first index.
     /// </param>
-    internal async Task<IReadOnlyList<Entry?>?> GatherAsync(Func<string, Guid, int, Task<SnapshotPart?>> fetchPart)
+    internal async Task<IReadOnlyList<Entry?>?> FetchAllEntriesAsync(Func<string, Guid, int, Task<SnapshotPart?>> fetchPart)
     {
         var entries = new List<Entry?>(Entries);
         while (entries.Count < Count)

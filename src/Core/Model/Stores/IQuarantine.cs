@@ -14,10 +14,10 @@ public interface IQuarantine
     /// </summary>
     /// <param name="reason">The reason, for programs.</param>
     /// <param name="text">The reason as a sentence without a full stop.</param>
-    void Keep(QuarantineReason reason, string text);
+    void MarkForQuarantine(QuarantineReason reason, string text);
 
     /// <summary>Replaces the description of the quarantined store with the same name.</summary>
-    void Describe(QuarantinedStore store);
+    void UpdateDescription(QuarantinedStore store);
 
     /// <summary>
     /// Deletes a quarantined store in the background. If that fails, the store stays in <see cref="All"/>.

@@ -338,28 +338,28 @@ public sealed record StoreState(
         ArgumentNullException.ThrowIfNull(page);
         if (epoch < HighestEpoch || IsFullySynced)
         {
-            return new PageDecision(IsTaken: false, this);
+            return new PageDecision(IsAccepted: false, this);
         }
 
         bool isFirstPage = after is null;
         if (isFirstPage)
         {
-            return new PageDecision(IsTaken: true, this);
+            return new PageDecision(IsAccepted: true, this);
         }
 
         if (Cursor is null || after != Cursor.After)
         {
-            return new PageDecision(IsTaken: false, this);
+            return new PageDecision(IsAccepted: false, this);
         }
 
         // If the primary has compacted changes since the first page, this sync would miss deletes. Dropping the cursor
         // makes the next sync start with the first page.
         if (page.CompactedThrough > Cursor.FirstSequence)
         {
-            return new PageDecision(IsTaken: false, this with { Cursor = null });
+            return new PageDecision(IsAccepted: false, this with { Cursor = null });
         }
 
-        return new PageDecision(IsTaken: true, this);
+        return new PageDecision(IsAccepted: true, this);
     }
 
     /// <summary>Returns the state after a page was written.</summary>
@@ -407,7 +407,7 @@ public sealed record StoreState(
     /// Returns the last sequence whose tombstone may be removed, if those from <paramref name="keepFrom"/> on are
     /// needed. Entries after the applied position belong to an unfinished sync and are kept.
     /// </summary>
-    public long CompactsThrough(long keepFrom) => Math.Min(keepFrom - 1, Applied.Sequence);
+    public long CompactableThrough(long keepFrom) => Math.Min(keepFrom - 1, Applied.Sequence);
 
     /// <summary>Returns the state after tombstones up to that sequence were removed.</summary>
     public StoreState WithCompactedThrough(long through) =>
@@ -615,6 +615,6 @@ public sealed record RepairedStore(Guid Id, bool IsComplete, StoreState State);
 public readonly record struct ApplyDecision(ImmutableList<Batch> Applied, StoreState Next);
 
 /// <summary>The result of <see cref="StoreState.EvaluatePage"/>.</summary>
-/// <param name="IsTaken">True if the store may write the page.</param>
-/// <param name="Otherwise">The state with which the store continues if it refuses the page.</param>
-public readonly record struct PageDecision(bool IsTaken, StoreState Otherwise);
+/// <param name="IsAccepted">True if the store may write the page.</param>
+/// <param name="StateIfRefused">The state with which the store continues if it refuses the page.</param>
+public readonly record struct PageDecision(bool IsAccepted, StoreState StateIfRefused);

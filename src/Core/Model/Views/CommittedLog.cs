@@ -37,7 +37,7 @@ public sealed record CommittedLog(
     }
 
     /// <summary>Returns the newest position after a round of pings.</summary>
-    internal static CommittedLog? After(
+    internal static CommittedLog? AfterPings(
         CommittedLog? known,
         Guid history,
         IEnumerable<PingReply> replies,

@@ -8,7 +8,7 @@ namespace Diststore.Core.Nodes.Discovery;
 /// <summary>Another node's reply to a fetch, and when the request was sent. The age counts from then.</summary>
 internal sealed record PeerReply(FetchReply Reply, FreshnessTimestamp SentAt)
 {
-    public TimeSpan Age(TimeProvider time) => FreshnessTimestamp.Sum(Reply.Age, SentAt.Age(time));
+    public TimeSpan Age(TimeProvider time) => FreshnessTimestamp.AddAges(Reply.Age, SentAt.Age(time));
 }
 
 /// <summary>Fetches keys from nodes. Concurrent reads from one node share a call. Node scheduler only.</summary>

@@ -156,7 +156,7 @@ internal sealed class ClusterObserver(
                 HasFailedToElect = locator.HasFailedToElect,
                 InSync = [.. members.Where(master => replies.Any(reply => reply.Id == master))],
                 HasLiveMasterStore = members.Any(master => stores.Contains(master.StoreId)),
-                DamagedAt = damaged?.Id.Name,
+                DamagedNode = damaged?.Id.Name,
                 LostByDamage = damaged?.LostByDamage,
                 IsViewLost = isViewLost,
                 MissingMaster = isViewLost ? _awaitedMaster : null,
@@ -254,9 +254,9 @@ internal sealed class ClusterObserver(
         }
 
         _isViewMissing = report.View is null;
-        _awaitedMaster = report.Awaited;
-        _olderStore = report.Older;
-        if (report.Awaited is null)
+        _awaitedMaster = report.AwaitedMaster;
+        _olderStore = report.OlderStore;
+        if (report.AwaitedMaster is null)
         {
             // A view that appeared during the call may be the first one, which the registry has not lost.
             _checkedEpoch = epochBeforeCall;

@@ -107,7 +107,7 @@ internal sealed class StatusReporter(
             Warnings: warnings.Count > 0 ? [.. warnings] : null,
             RequiresToken: context.Settings.RequiresToken,
             Voters: voters is { Voters.Length: > 0 } ? voters : null,
-            Kept: quarantined.Count > 0 ? [.. quarantined] : null,
+            QuarantinedStores: quarantined.Count > 0 ? [.. quarantined] : null,
             Committed: FindCommitted(state),
             VerifiedThrough: roleManager.Scrubber.VerifiedThrough,
             IsEligible: context.Settings.IsEligible,
@@ -212,6 +212,6 @@ internal sealed class StatusReporter(
         }
 
         // If an operator may have to force an election, the key counts of former masters show which one to choose.
-        return observer.Now.MayNeedForce && context.Store.State.Entries > 0;
+        return observer.Now.MayNeedForcedElection && context.Store.State.Entries > 0;
     }
 }

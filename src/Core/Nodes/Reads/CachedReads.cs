@@ -170,7 +170,7 @@ internal sealed class CachedReads(
     private TimeSpan? FindRequiredMaxAge(ReadResult[] results, ReadOptions options)
     {
         TimeSpan readBound = options.EffectiveBound(bound);
-        return results.Min(result => IsReplicated(result) ? copies?.NeedsFresher(result, readBound) : null);
+        return results.Min(result => IsReplicated(result) ? copies?.MaxAgeForRefetch(result, readBound) : null);
     }
 
     private ReadResult KeepCopy(ReadResult result, ReadOptions options, TimeSpan elapsed)
@@ -183,7 +183,7 @@ internal sealed class CachedReads(
 
         return result with
         {
-            Age = FreshnessTimestamp.Sum(result.Age, elapsed),
+            Age = FreshnessTimestamp.AddAges(result.Age, elapsed),
             RemainingTimeToLive = timeToLive,
         };
     }

@@ -70,7 +70,7 @@ internal sealed class ReadDispatcher(
         ArgumentNullException.ThrowIfNull(query);
         query = query with { Options = query.Options with { IncludesOrigin = true } };
         ReadResult[] results = await GetManyAsync(query, BatchLimits.MaxResponseBytes, CancellationToken.None);
-        int count = MultiGetResult.Fit(results.Select(static result => result.Entry), BatchLimits.MaxResponseBytes);
+        int count = MultiGetResult.CountThatFit(results.Select(static result => result.Entry), BatchLimits.MaxResponseBytes);
         return results[..count];
     }
 
@@ -133,7 +133,7 @@ internal sealed class ReadDispatcher(
         {
             IReadOnlyList<LookupResult> lookups = await localLookup.FindManyAsync(
                 query.Keys,
-                query.EntryBytes(maxValueBytes)
+                query.EntryBytesFor(maxValueBytes)
             );
             results = [.. lookups.Select(found => ToHitOrNotCached(found, query.Options))];
         }

@@ -26,7 +26,7 @@ internal sealed class SnapshotPath(
     public async Task<SnapshotReply> BeginAsync(MultiGetRequest query)
     {
         SnapshotReply? reply = await AskPrimaryAsync(query, snapshots.HandleAsync);
-        return reply ?? SnapshotReply.Without(SnapshotStatus.Unknown, Name);
+        return reply ?? SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name);
     }
 
     private async Task<MultiGetResult> ReadAllPartsAsync(MultiGetRequest query)
@@ -37,7 +37,7 @@ internal sealed class SnapshotPath(
         IReadOnlyList<Entry?>? entries = null;
         if (reply is not null)
         {
-            entries = await reply.GatherAsync(ReadPartAsync);
+            entries = await reply.FetchAllEntriesAsync(ReadPartAsync);
         }
 
         return MultiGetResult.Of(reply, entries, Name, query.Keys.Length, sentAt.Age(context.Time), observer.Now);

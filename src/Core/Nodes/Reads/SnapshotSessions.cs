@@ -40,7 +40,7 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
     public Task<SnapshotReply> ReadAsync(MultiGetRequest query) =>
         _limiter.RunAsync(
             () => ReadAsPrimaryAsync(query),
-            () => SnapshotReply.Without(SnapshotStatus.Busy, context.Settings.Name)
+            () => SnapshotReply.WithoutEntries(SnapshotStatus.Busy, context.Settings.Name)
         );
 
     /// <summary>Reads a snapshot, returns its first part and holds the rest.</summary>
@@ -55,7 +55,7 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
 
         if (_held.Count >= MaxHeld)
         {
-            return SnapshotReply.Without(SnapshotStatus.Busy, context.Settings.Name);
+            return SnapshotReply.WithoutEntries(SnapshotStatus.Busy, context.Settings.Name);
         }
 
         var held = new HeldSnapshot(RandomIds.Create(context.Random), snapshot.Entries)
@@ -111,7 +111,7 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
             return await primary.Reads.ReadSnapshotAsync(query);
         }
 
-        return SnapshotReply.Without(SnapshotStatus.Unknown, context.Settings.Name, roleManager.Views.Newest);
+        return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, context.Settings.Name, roleManager.Views.Newest);
     }
 
     // Captures only the id. Otherwise the entries would stay in memory while this method waits.

@@ -38,5 +38,5 @@ public sealed class WriteForwardingLimiter(
     /// <summary>Ends a write that <see cref="AcquireAsync"/> has admitted.</summary>
     public void Release(int bytes) => LimiterFor(bytes).Release(bytes);
 
-    private ConcurrencyLimiter LimiterFor(int bytes) => bytes > Write.LongBytes ? _long : _short;
+    private ConcurrencyLimiter LimiterFor(int bytes) => bytes > Write.LongWriteBytes ? _long : _short;
 }

@@ -158,7 +158,7 @@ internal sealed class WritePath(
 
         try
         {
-            return await write().WaitAsync(AnswerTimeout, context.Time, context.EndOfCallsTo(view.Primary.Name));
+            return await write().WaitAsync(AnswerTimeout, context.Time, context.CancellationForCallsTo(view.Primary.Name));
         }
         catch (NodeNotFoundException)
         {
@@ -173,7 +173,7 @@ internal sealed class WritePath(
         catch (Exception e)
         {
             // This includes the cancellation when this node stops or the primary is replaced: the write may be done.
-            context.Log.CallLost(view.Primary.Name, e.Message);
+            context.Log.CallFailed(view.Primary.Name, e.Message);
             return null;
         }
     }

@@ -110,7 +110,7 @@ internal sealed class ChangeReader
     private async Task<ChangeScan?> ReadPageAsync(long since)
     {
         ChangePage page = await _context.Store.ReadChangesAsync(since, ChangesQuery.MaxBytes);
-        Entry[] entries = [.. page.Entries.Where(static entry => !InternalKeys.Is(entry.Key))];
+        Entry[] entries = [.. page.Entries.Where(static entry => !InternalKeys.IsInternal(entry.Key))];
         return new ChangeScan(
             entries,
             Heads: null,

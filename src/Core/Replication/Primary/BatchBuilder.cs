@@ -166,7 +166,7 @@ internal sealed class BatchBuilder(
                 break;
             }
 
-            keys.Begin();
+            keys.BeginCommand();
             byte[] reply = evaluator!.Evaluate(command, keys);
             replies.Add(reply);
             _commandBytes += reply.Length;
@@ -259,7 +259,7 @@ internal sealed class BatchBuilder(
     {
         bool isPut = operation.Kind == WriteKind.PutOrDelete && operation.Value is not null;
         bool storesValue = isPut || operation.Kind == WriteKind.Add;
-        return storesValue && !InternalKeys.Is(operation.Key);
+        return storesValue && !InternalKeys.IsInternal(operation.Key);
     }
 
     private WriteEvaluation? RefusalIfRecordsAreFull(Transaction request) =>
@@ -350,7 +350,7 @@ internal sealed class BatchBuilder(
                 _ = IntegerValue.TryAdd(state, operation.Increment, out long number); // GetProblem has checked it
                 string? contentType = live is null ? NumberType : live.ContentType;
                 DateTimeOffset? expiresAt = live is null ? operation.ExpiryFrom(now) : live.ExpiresAt;
-                version = Add(operation.Key, IntegerValue.Text(number), contentType, expiresAt);
+                version = Add(operation.Key, IntegerValue.Format(number), contentType, expiresAt);
                 return new OperationResult(outcome, version, number);
             case WriteKind.PutOrDelete when operation.Value is not null:
                 version = Add(operation.Key, operation.Value, operation.ContentType, operation.ExpiryFrom(now));

@@ -59,7 +59,7 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
             ChangePage stored = await context.Store.ReadChangesAsync(old.Sequence, MaxReadBytes);
             if (stored.IsComplete && old.Sequence >= stored.CompactedThrough)
             {
-                IEnumerable<Entry> entries = stored.Entries.Where(static entry => !InternalKeys.Is(entry.Key));
+                IEnumerable<Entry> entries = stored.Entries.Where(static entry => !InternalKeys.IsInternal(entry.Key));
                 page = page with
                 {
                     Changes = [.. entries.Select(static entry => new ChangedKey(entry.Key, entry.Version))],

@@ -83,17 +83,17 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
         {
             if (!primary.IsReady || !await primary.Verifier.VerifyAsync() || primary.HasEnded)
             {
-                return SnapshotReply.Without(SnapshotStatus.Unknown, name, primary.Newest);
+                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, name, primary.Newest);
             }
 
             ReadSource source = roleManager.ReadSource;
             ManyEntries read = await context.Store.ReadSnapshotAsync(
                 query.Keys,
-                query.EntryBytes(MultiGetRequest.MaxValueBytes)
+                query.EntryBytesFor(MultiGetRequest.MaxValueBytes)
             );
             if (primary.HasEnded)
             {
-                return SnapshotReply.Without(SnapshotStatus.Unknown, name, primary.Newest);
+                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, name, primary.Newest);
             }
 
             DateTimeOffset now = context.Time.GetUtcNow();
@@ -108,7 +108,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             ];
             if (expired.Length == 0)
             {
-                int fitting = MultiGetResult.Fit(entries, MultiGetRequest.MaxValueBytes);
+                int fitting = MultiGetResult.CountThatFit(entries, MultiGetRequest.MaxValueBytes);
                 return new SnapshotReply(
                     SnapshotStatus.Read,
                     entries[..fitting],
@@ -121,7 +121,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             await primary.Expiry.ExpireAsync(expired);
         }
 
-        return SnapshotReply.Without(SnapshotStatus.WritesPending, name);
+        return SnapshotReply.WithoutEntries(SnapshotStatus.WritesPending, name);
     }
 
     private async ValueTask<IReadOnlyList<Entry?>> ReadAsync(FetchRequest[] requests)

@@ -42,7 +42,7 @@ internal sealed class WriteQueue
             return false;
         }
 
-        if (write.SizeBytes <= Write.LongBytes)
+        if (write.SizeBytes <= Write.LongWriteBytes)
         {
             _short.Enqueue(write);
             _shortBytes += write.SizeBytes;

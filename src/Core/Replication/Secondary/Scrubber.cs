@@ -227,7 +227,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         {
             context.Log.GivingUpStore(intact.Name, difference);
             context.Events.GivingUpStore(intact.Name);
-            context.KeepStore(QuarantineReason.Damaged, difference);
+            context.QuarantineStore(QuarantineReason.Damaged, difference);
         }
     }
 

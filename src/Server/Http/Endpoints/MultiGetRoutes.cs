@@ -80,7 +80,7 @@ internal sealed class MultiGetRoutes(
     {
         if (context.Features.Get<TrackedConnection>() is { } connection)
         {
-            stats.OnKeys(connection.Activity, query.Keys);
+            stats.OnKeys(connection.Stats, query.Keys);
         }
 
         MultiGetResult result = await diststore.ReadManyAsync(query, context.RequestAborted);

@@ -34,7 +34,7 @@ internal sealed class NodeKeyRoutes(
     private const int FirstAfterSurrogates = 0xE000;
 
     // A listing waits for memory longer than the limiter needs to disconnect slow clients.
-    private static readonly TimeSpan MemoryTimeout = 3 * MemoryLimiter.Grace;
+    private static readonly TimeSpan MemoryTimeout = 3 * MemoryLimiter.GracePeriod;
 
     private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(200);
 
@@ -161,7 +161,7 @@ internal sealed class NodeKeyRoutes(
             if (lines.WrittenCount >= PieceBytes)
             {
                 await sink.WriteAsync(lines.WrittenMemory);
-                lease.Progress(lines.WrittenCount);
+                lease.ReportProgress(lines.WrittenCount);
                 lines.ResetWrittenCount();
             }
         }

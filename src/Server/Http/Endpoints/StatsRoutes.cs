@@ -55,24 +55,24 @@ internal sealed class StatsRoutes(IClusterStats cluster)
     {
         IEnumerable<ProcessBody> processes = stats
             .Members.OrderBy(static member => member.IsGateway)
-            .ThenBy(static member => member.Activity.Name, StringComparer.Ordinal)
+            .ThenBy(static member => member.Stats.Name, StringComparer.Ordinal)
             .Select(ToBody);
         return JsonText.Serialize(new StatsResponse(stats.Node, processes));
     }
 
     private static ProcessBody ToBody(MemberStats member) =>
         new(
-            member.Activity.Name,
+            member.Stats.Name,
             Kind: member.IsGateway ? "gateway" : "node",
             member.IsReachable,
-            RoundRate(member.Activity.Rates.Reads),
-            RoundRate(member.Activity.Rates.Hits),
-            RoundRate(member.Activity.Rates.Writes),
-            RoundRate(member.Activity.Rates.Errors),
-            RoundRate(member.Activity.Rates.Bytes),
-            ToMilliseconds(member.Activity.ReadSeconds),
-            ToMilliseconds(member.Activity.WriteSeconds),
-            member.Activity.Connections,
+            RoundRate(member.Stats.Rates.Reads),
+            RoundRate(member.Stats.Rates.Hits),
+            RoundRate(member.Stats.Rates.Writes),
+            RoundRate(member.Stats.Rates.Errors),
+            RoundRate(member.Stats.Rates.Bytes),
+            ToMilliseconds(member.Stats.ReadSeconds),
+            ToMilliseconds(member.Stats.WriteSeconds),
+            member.Stats.Connections,
             member.Sync is { } sync ? Rounded(sync) : null,
             member.Disk is { } disk
                 ? new DiskBody(ToMilliseconds(disk.FsyncSeconds), disk.FreeBytes, disk.SizeBytes)

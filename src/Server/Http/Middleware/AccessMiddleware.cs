@@ -25,7 +25,7 @@ internal sealed class AccessMiddleware(RequestDelegate next, TokenAuthenticator 
         var token = TokenPrincipal.Of(context);
         if (token is not null || tokens.IsOpen)
         {
-            context.Features.GetRequiredFeature<TrackedConnection>().IsKnown = true;
+            context.Features.GetRequiredFeature<TrackedConnection>().IsAuthenticated = true;
         }
 
         if (token?.Prefix is not null || audit.RecordsAllRequestsOf(route))

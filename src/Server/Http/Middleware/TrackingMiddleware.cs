@@ -63,26 +63,26 @@ internal sealed class TrackingMiddleware(
             return;
         }
 
-        stats.SetToken(connection.Activity, TokenPrincipal.NameOf(context));
+        stats.SetToken(connection.Stats, TokenPrincipal.NameOf(context));
         stats.OnEnded(connection);
         bool isWrite = kind == RequestKind.Write;
         bool isSuccess = status < StatusCodes.Status400BadRequest;
         if (isWrite)
         {
-            connection.Activity.AddWrite();
+            connection.Stats.AddWrite();
 
             // The body of a failed request may never have been sent.
             long bodyBytes = context.Request.ContentLength ?? 0;
-            connection.Activity.AddBytes(isSuccess ? bodyBytes : 0);
+            connection.Stats.AddBytes(isSuccess ? bodyBytes : 0);
         }
         else
         {
-            connection.Activity.AddReads(1);
+            connection.Stats.AddReads(1);
         }
 
         if (status >= StatusCodes.Status500InternalServerError)
         {
-            connection.Activity.AddError();
+            connection.Stats.AddError();
         }
 
         // Only a sample of the requests is recorded. A request outside the sample has the weight 0.

@@ -103,7 +103,7 @@ internal static class RequestBody
                     }
                 }
 
-                lease.Progress(read.Buffer.Length);
+                lease.ReportProgress(read.Buffer.Length);
                 client?.OnBodyReceived(read.Buffer.Length);
                 // A read is cancelled only if the client is slower than the minimum rate.
                 ApiProblem? error = read.IsCanceled ? ApiProblem.TooSlow : Append(buffer, read.Buffer, tooLong);

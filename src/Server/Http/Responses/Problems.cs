@@ -27,7 +27,7 @@ internal static class Problems
         context.Features.Set(error); // for the audit log
         bool isJson = context.Request.Path.StartsWithSegments("/v1", StringComparison.Ordinal);
         SetHeaders(response.Headers, error, isJson);
-        if (error.ClosesConnection && !Http2Requests.Includes(context.Request))
+        if (error.ClosesConnection && !Http2Requests.IsHttp2(context.Request))
         {
             // Otherwise Kestrel would read the rest of the body before the next request. HTTP/2 has no such header.
             response.Headers.Connection = "close";

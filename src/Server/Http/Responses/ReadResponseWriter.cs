@@ -34,7 +34,7 @@ internal sealed class ReadResponseWriter(ServerOptions options)
     {
         if (result.Forwarding != Forwarding.None || result.Node != options.Name)
         {
-            context.Features.Get<TrackedConnection>()?.Activity.AddForwarded(keys);
+            context.Features.Get<TrackedConnection>()?.Stats.AddForwarded(keys);
         }
     }
 

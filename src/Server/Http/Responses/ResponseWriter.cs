@@ -227,7 +227,7 @@ internal static class ResponseWriter
             return true;
         }
 
-        return bodyBytes >= Http2Requests.BufferedBytes && Http2Requests.Includes(request);
+        return bodyBytes >= Http2Requests.BufferedBytes && Http2Requests.IsHttp2(request);
     }
 
     private static async Task ReserveAndSendPiecesAsync(
@@ -270,7 +270,7 @@ internal static class ResponseWriter
                 return;
             }
 
-            lease?.Progress(length);
+            lease?.ReportProgress(length);
         }
     }
 

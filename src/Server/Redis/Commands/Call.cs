@@ -117,7 +117,7 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
     {
         byte[]? value = Keys.ValueOf(Key);
         List<string>? items = value is null ? [] : CollectionValues.Decode(Info.Type!.Value, value);
-        Keys.Spend((ItemCost * (items?.Count ?? 0)) + ((value?.Length ?? 0) / 16));
+        Keys.AddUsedBytes((ItemCost * (items?.Count ?? 0)) + ((value?.Length ?? 0) / 16));
         return items;
     }
 
@@ -154,7 +154,7 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
     {
         if (items.Sum(static item => (long)(item?.Length ?? 0)) > Command.MaxBytes)
         {
-            Keys.Spend(Command.MaxBytes); // otherwise a transaction could repeat this work without end
+            Keys.AddUsedBytes(Command.MaxBytes); // otherwise a transaction could repeat this work without end
             return Errors.TooLarge;
         }
 

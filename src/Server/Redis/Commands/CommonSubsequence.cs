@@ -47,7 +47,7 @@ internal static class CommonSubsequence
             return $"ERR the product of the lengths of both strings exceeds {MaxCells}";
         }
 
-        call.Keys.Spend(cells * sizeof(ushort));
+        call.Keys.AddUsedBytes(cells * sizeof(ushort));
         List<Match> matches = FindMatches(first, second);
         int length = matches.Sum(static match => match.Length);
         if (!wantsRanges)

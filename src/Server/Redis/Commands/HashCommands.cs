@@ -178,7 +178,7 @@ internal static class HashCommands
         }
 
         long work = fields.Keys.Sum(static name => (long)name.Length) * options.Pattern.Length / 2;
-        call.Keys.Spend(work);
+        call.Keys.AddUsedBytes(work);
         if (work > Command.MaxBytes)
         {
             return "ERR the pattern is too long for so many bytes";

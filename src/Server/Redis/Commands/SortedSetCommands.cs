@@ -22,7 +22,7 @@ internal static class SortedSetCommands
                         Numbers.ParseFloat(Encoding.Latin1.GetBytes(field.Value)) ?? double.NaN
                     )),
                 ];
-                call.Keys.Spend(Call.ItemCost * 4L * members.Count); // to parse, sort and format the scores
+                call.Keys.AddUsedBytes(Call.ItemCost * 4L * members.Count); // to parse, sort and format the scores
                 return members.Exists(static member => double.IsNaN(member.Score))
                     ? Errors.Malformed
                     : command(call, members);

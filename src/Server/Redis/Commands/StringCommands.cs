@@ -177,7 +177,7 @@ internal static class StringCommands
             return error;
         }
 
-        call.Update(IntegerValue.Text(sum), NumberType);
+        call.Update(IntegerValue.Format(sum), NumberType);
         return call.Integer(sum);
     }
 

@@ -46,7 +46,7 @@ internal static class Errors
         $"ERR internal error: {exception.GetType().Name}: {exception.Message}";
 
     /// <summary>Returns the text of an error reply, or null for any other reply.</summary>
-    public static string? In(ReadOnlySpan<byte> reply)
+    public static string? TextOf(ReadOnlySpan<byte> reply)
     {
         // An error reply is "-", the text, and "\r\n".
         bool isError = reply.Length >= 3 && reply[0] == '-';
@@ -54,14 +54,14 @@ internal static class Errors
     }
 
     /// <summary>Returns whether an error says that the cluster has failed, and not the command.</summary>
-    public static bool IsFailure(string? error) => CodeOf(error) is "LOADING" or "UNKNOWN";
+    public static bool IsClusterFailure(string? error) => CodeOf(error) is "LOADING" or "UNKNOWN";
 
     /// <summary>Returns the first word of an error, or null if there is no error.</summary>
     public static string? CodeOf(string? error) => error?.Split(' ', 2)[0];
 
     /// <summary>Returns whether a later attempt can succeed without an operator.</summary>
     public static bool IsTemporary(string? error) =>
-        IsFailure(error) || error is TooManySubscriptions or TooManyPrefixes;
+        IsClusterFailure(error) || error is TooManySubscriptions or TooManyPrefixes;
 
     public static string Arity(string command) => $"ERR wrong number of arguments for '{command}' command";
 

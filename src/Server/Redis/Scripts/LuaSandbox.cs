@@ -75,7 +75,7 @@ internal sealed class LuaSandbox
     public string? Compile(byte[] source)
     {
         StartClock();
-        return Enter(source, default, out byte[] reply) ?? Errors.In(reply);
+        return Enter(source, default, out byte[] reply) ?? Errors.TextOf(reply);
     }
 
     /// <summary>

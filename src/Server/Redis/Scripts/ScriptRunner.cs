@@ -249,7 +249,7 @@ internal sealed class ScriptRunner(Backend backend)
             )
         )
         {
-            keys.Begin();
+            keys.BeginCommand();
             lua.StartClock();
             replies.Add(CommandEvaluator.Evaluate(round[replies.Count].Command, keys, lua));
             bytes += replies[^1].Length;

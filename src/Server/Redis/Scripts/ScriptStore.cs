@@ -63,7 +63,7 @@ internal sealed class ScriptStore(Backend backend)
 
         var set = new Command(["SET"u8.ToArray(), [], source, .. expires ? Expiry : []], [key]);
         RunOutcome outcome = await backend.RunAsync([set], mayWrite: true, began: began);
-        return outcome.Error ?? Errors.In(outcome.Result!.Replies[0]);
+        return outcome.Error ?? Errors.TextOf(outcome.Result!.Replies[0]);
     }
 
     /// <summary>Executes SCRIPT LOAD and SCRIPT EXISTS. Writes the reply, or returns the error.</summary>

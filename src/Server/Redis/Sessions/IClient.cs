@@ -28,7 +28,7 @@ internal interface IClient
     bool RequiresToken { get; }
 
     /// <summary>Cancelled when the client has closed the connection.</summary>
-    CancellationToken Gone { get; }
+    CancellationToken Disconnected { get; }
 
     /// <summary>
     /// Uses a token from now on. Returns false, and changes nothing, if it is not valid or has another name.

@@ -165,7 +165,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             error = await step.Work!();
         }
 
-        if (Errors.IsFailure(error))
+        if (Errors.IsClusterFailure(error))
         {
             HasFailed = true;
         }
@@ -308,7 +308,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
         else if (runKind == CommandKind.Script)
         {
-            outcome = await backend.RunScriptsAsync(commands, _unsettled, client.Gone);
+            outcome = await backend.RunScriptsAsync(commands, _unsettled, client.Disconnected);
         }
         else if (runKind == CommandKind.Publish)
         {
@@ -316,7 +316,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
         else
         {
-            outcome = await backend.RunAsync(commands, mayWrite, _unsettled, clientGone: client.Gone);
+            outcome = await backend.RunAsync(commands, mayWrite, _unsettled, clientGone: client.Disconnected);
         }
 
         _unsettled = outcome.Unsettled;

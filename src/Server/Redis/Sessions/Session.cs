@@ -153,7 +153,7 @@ internal sealed class Session
                 _client.TakeArrivedCommands();
             }
 
-            if (_client.Gone.IsCancellationRequested)
+            if (_client.Disconnected.IsCancellationRequested)
             {
                 break; // the connection decides whether the other commands run
             }
@@ -518,7 +518,7 @@ internal sealed class Session
     private static bool HasTransactionRun(ReadOnlySpan<byte> execReply)
     {
         bool isArray = execReply.StartsWith("*"u8) && !execReply.StartsWith("*-"u8);
-        return isArray || Errors.In(execReply) == Errors.ReplyLost;
+        return isArray || Errors.TextOf(execReply) == Errors.ReplyLost;
     }
 
     private void AddAlone(CommandInfo info, RespRequest request)
