@@ -164,7 +164,12 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         if (isUsed)
         {
             _folders.MarkRepairedReady();
-            MarkForQuarantine(QuarantineReason.Replaced, $"the repaired store of {damaged.Name} takes its place", storeId, state);
+            MarkForQuarantine(
+                QuarantineReason.Replaced,
+                $"the repaired store of {damaged.Name} takes its place",
+                storeId,
+                state
+            );
         }
 
         // This comes last, so that an interrupted repair starts again.

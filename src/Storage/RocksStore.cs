@@ -130,7 +130,8 @@ public sealed partial class RocksStore : IStore, IQuarantine
     }
 
     /// <inheritdoc/>
-    void IQuarantine.Keep(QuarantineReason reason, string text) => _quarantine.MarkForQuarantine(reason, text, Id, State);
+    void IQuarantine.Keep(QuarantineReason reason, string text) =>
+        _quarantine.MarkForQuarantine(reason, text, Id, State);
 
     /// <inheritdoc/>
     void IQuarantine.Describe(QuarantinedStore store) => _quarantine.UpdateDescription(store);

@@ -71,7 +71,12 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
             if (directory.Files().Count > 0)
             {
                 using var quarantine = new Quarantine(options);
-                quarantine.MarkForQuarantine(QuarantineReason.Replaced, "a backup takes its place", Guid.Empty, StoreState.Empty);
+                quarantine.MarkForQuarantine(
+                    QuarantineReason.Replaced,
+                    "a backup takes its place",
+                    Guid.Empty,
+                    StoreState.Empty
+                );
             }
 
             isRestored = true;

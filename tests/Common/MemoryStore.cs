@@ -461,7 +461,9 @@ public sealed class MemoryStore : IStore
 
                 Entry entry = _entries[key];
                 _scrubbedDigest +=
-                    InternalKeys.IsInternal(key) || entry.IsTombstone ? 0 : EntryHash.Of(Encoding.UTF8.GetBytes(key), entry);
+                    InternalKeys.IsInternal(key) || entry.IsTombstone
+                        ? 0
+                        : EntryHash.Of(Encoding.UTF8.GetBytes(key), entry);
                 _scrubbedThrough = key;
                 keys++;
                 bytes += entry.SizeBytes;
@@ -588,7 +590,9 @@ public sealed class MemoryStore : IStore
         lock (_gate)
         {
             IEnumerable<string> keys = KeysToScan(scan.First, scan.After)
-                .TakeWhile(key => !InternalKeys.IsInternal(key) && key.StartsWith(scan.Prefix, StringComparison.Ordinal));
+                .TakeWhile(key =>
+                    !InternalKeys.IsInternal(key) && key.StartsWith(scan.Prefix, StringComparison.Ordinal)
+                );
             return new ValueTask<HeadPage>(
                 scan.Snapshot is { } id
                     ? _snapshots.Read(id, keys.ToArray, kept => ReadHeads(scan, KeysAfter(kept, scan.After)))

@@ -493,7 +493,9 @@ public sealed class BatchBuilderTests
 
         Assert.Equal(20, BatchPlanner.CountFitting(writes, _newest, Now));
         foreach (
-            string key in writes[..10].SelectMany(static write => write.Keys).Where(static key => !InternalKeys.IsInternal(key))
+            string key in writes[..10]
+                .SelectMany(static write => write.Keys)
+                .Where(static key => !InternalKeys.IsInternal(key))
         )
         {
             Hold(key, "1", expiresAt: Now);

@@ -650,7 +650,10 @@ public sealed class FailoverPolicyTests
         CommittedLog stored = At(History, 5, 20);
         DateTimeOffset later = Clock.AddSeconds(1);
         Assert.Equal(stored, CommittedLog.AfterPings(stored, History, [], later));
-        Assert.Equal(stored, CommittedLog.AfterPings(stored, History, [Reports(Pair, 5, 20), Reports(Pair, 4, 90)], later));
+        Assert.Equal(
+            stored,
+            CommittedLog.AfterPings(stored, History, [Reports(Pair, 5, 20), Reports(Pair, 4, 90)], later)
+        );
         Assert.Equal(
             stored,
             CommittedLog.AfterPings(stored, History, [Reports(Pair with { History = Fresh }, 7, 90)], later)
@@ -664,7 +667,10 @@ public sealed class FailoverPolicyTests
         );
 
         // A new history replaces the former position with its first write.
-        Assert.Equal(stored, CommittedLog.AfterPings(stored, Fresh, [Reports(Pair with { History = Fresh }, 0, 0)], later));
+        Assert.Equal(
+            stored,
+            CommittedLog.AfterPings(stored, Fresh, [Reports(Pair with { History = Fresh }, 0, 0)], later)
+        );
         Assert.Equal(
             At(Fresh, 1, 1),
             CommittedLog.AfterPings(stored, Fresh, [Reports(Pair with { History = Fresh }, 1, 1)], Clock)

@@ -93,7 +93,8 @@ internal sealed partial class SimCluster
         {
             bool isLost = isElected && node != old && !epochs.Contains(applied, end);
             _pump.Require(
-                node.QuarantinedStores.Count == kept + (isLost ? 1 : 0) && (!isLost || node.QuarantinedStores[^1].Applied == applied),
+                node.QuarantinedStores.Count == kept + (isLost ? 1 : 0)
+                    && (!isLost || node.QuarantinedStores[^1].Applied == applied),
                 $"{node.Name} had applied {applied}, {old.Name} went back to {end}, and {node.QuarantinedStores.Count - kept} stores were kept; {Storage.View}"
             );
         }

@@ -393,7 +393,9 @@ internal sealed partial class SimCluster
             $"the cluster does not have two masters in sync; {context}"
         );
         _pump.Require(
-            Nodes.All(static node => node.QuarantinedStores.All(static store => store.Reason == QuarantineReason.Damaged)),
+            Nodes.All(static node =>
+                node.QuarantinedStores.All(static store => store.Reason == QuarantineReason.Damaged)
+            ),
             $"a node reports lost writes, but none were lost: {Nodes.SelectMany(static node => node.QuarantinedStores).FirstOrDefault()}; {context}"
         );
         SimNode[] masters = Masters;

@@ -243,7 +243,11 @@ public sealed class ClusterDiststoreTests
     {
         var nodes = new FakeNodes("a");
         var reads = new List<Task<ReadResult>>();
-        for (int i = 0; i < BatchLimits.MaxConcurrentCalls + (BatchLimits.MaxRequests * BatchLimits.MaxWaitingBatches); i++)
+        for (
+            int i = 0;
+            i < BatchLimits.MaxConcurrentCalls + (BatchLimits.MaxRequests * BatchLimits.MaxWaitingBatches);
+            i++
+        )
         {
             reads.Add(nodes.Store.GetAsync($"{i}").AsTask());
         }

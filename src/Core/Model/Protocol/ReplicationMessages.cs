@@ -233,7 +233,8 @@ public sealed record PingReply(
     public bool CanTakeRole => IsEligible && !IsLeaving;
 
     /// <summary>The node's quarantined stores that are damaged and may hold replicated entries.</summary>
-    public IEnumerable<QuarantinedStore> DamagedStores => QuarantinedStores?.Where(static store => store.HasDamagedData) ?? [];
+    public IEnumerable<QuarantinedStore> DamagedStores =>
+        QuarantinedStores?.Where(static store => store.HasDamagedData) ?? [];
 
     /// <summary>
     /// A description of the data that a damaged store still lacks after an incomplete repair; <see langword="null"/> if

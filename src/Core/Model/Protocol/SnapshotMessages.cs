@@ -50,7 +50,9 @@ public sealed record SnapshotReply(
     /// <param name="fetchPart">
     /// Fetches a part. Its arguments are the node, the continuation id and the first index.
     /// </param>
-    internal async Task<IReadOnlyList<Entry?>?> FetchAllEntriesAsync(Func<string, Guid, int, Task<SnapshotPart?>> fetchPart)
+    internal async Task<IReadOnlyList<Entry?>?> FetchAllEntriesAsync(
+        Func<string, Guid, int, Task<SnapshotPart?>> fetchPart
+    )
     {
         var entries = new List<Entry?>(Entries);
         while (entries.Count < Count)

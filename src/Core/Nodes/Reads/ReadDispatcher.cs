@@ -70,7 +70,10 @@ internal sealed class ReadDispatcher(
         ArgumentNullException.ThrowIfNull(query);
         query = query with { Options = query.Options with { IncludesOrigin = true } };
         ReadResult[] results = await GetManyAsync(query, BatchLimits.MaxResponseBytes, CancellationToken.None);
-        int count = MultiGetResult.CountThatFit(results.Select(static result => result.Entry), BatchLimits.MaxResponseBytes);
+        int count = MultiGetResult.CountThatFit(
+            results.Select(static result => result.Entry),
+            BatchLimits.MaxResponseBytes
+        );
         return results[..count];
     }
 

@@ -158,7 +158,8 @@ internal sealed class WritePath(
 
         try
         {
-            return await write().WaitAsync(AnswerTimeout, context.Time, context.CancellationForCallsTo(view.Primary.Name));
+            return await write()
+                .WaitAsync(AnswerTimeout, context.Time, context.CancellationForCallsTo(view.Primary.Name));
         }
         catch (NodeNotFoundException)
         {

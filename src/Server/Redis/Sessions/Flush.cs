@@ -28,7 +28,8 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
     public IdempotencyToken? Unsettled { get; private set; } = unsettled;
 
     private bool IsAbandoned =>
-        client.Disconnected.IsCancellationRequested && backend.Time.GetElapsedTime(_began) >= Backend.MaxWaitWithoutClient;
+        client.Disconnected.IsCancellationRequested
+        && backend.Time.GetElapsedTime(_began) >= Backend.MaxWaitWithoutClient;
 
     /// <summary>Returns whether a command is a flush.</summary>
     public static bool IsFlushCommand(string name, byte[][] arguments)
@@ -213,7 +214,12 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
 
     private async Task<string?> RunAsync(Command command)
     {
-        RunOutcome outcome = await backend.RunAsync([command], mayWrite: true, Unsettled, clientGone: client.Disconnected);
+        RunOutcome outcome = await backend.RunAsync(
+            [command],
+            mayWrite: true,
+            Unsettled,
+            clientGone: client.Disconnected
+        );
         Unsettled = outcome.Unsettled;
         return outcome.Error ?? Errors.TextOf(outcome.Result!.Replies[0]);
     }
