@@ -8,7 +8,7 @@ using Microsoft.Playwright;
 
 namespace Diststore.EndToEnd.Tests;
 
-/// <summary>The page at <c>/ui/</c>, in a real browser and with real nodes.</summary>
+/// <summary>The dashboard at <c>/ui/</c>, in a real browser and with real nodes.</summary>
 public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixture<DashboardTests.Machine>
 {
     private static readonly string[] Views = ["", "hot", "keys", "keys?new", "events", "operate"];
@@ -227,7 +227,7 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         await lost.GetByText($"seen from {primary.Name}").WaitForAsync();
 
         primary.Kill();
-        await lost.GetByText("The page shows the last known state").WaitForAsync();
+        await lost.GetByText("The dashboard shows the last known state").WaitForAsync();
         await lost.CloseAsync();
         IPage page = await machine.OpenAsync("", machine.Cluster[before.Secondary!]);
         await page.GetByText(new Regex($"took over from {primary.Name}")).First.WaitForAsync();

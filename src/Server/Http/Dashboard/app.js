@@ -33,7 +33,7 @@ function App() {
   const tokenLabel = access?.name ?? (hasToken() ? 'Token' : 'Use a token');
   const isAdmin = access?.role === 'admin';
   const canWrite = isAdmin || access?.role === 'write';
-  const failure = cluster ? 'The page shows the last known state' : 'The state of the cluster is unknown';
+  const failure = cluster ? 'The dashboard shows the last known state' : 'The state of the cluster is unknown';
   const viewLink = ([view, text]) =>
     html`<a key=${view} href=${`#/${view}`} aria-current=${view === name ? 'page' : null}>${text}</a>`;
   return html`
@@ -85,7 +85,7 @@ function TokenForm({ access, error, onDone }) {
       <p class="hint">${
         access?.name
           ? `You use the token ${access.name} with the role ${access.role}.`
-          : 'The page keeps it only in this tab, until you close or reload it.'
+          : 'The dashboard keeps it only in this tab, until you close or reload it.'
       }</p>
       ${error && html`<p class="failure" role="alert">This token is not valid.</p>`}
       <form onSubmit=${onSubmit}>
