@@ -130,11 +130,11 @@ public sealed partial class RocksStore : IStore, IQuarantine
     }
 
     /// <inheritdoc/>
-    void IQuarantine.Keep(QuarantineReason reason, string text) =>
+    void IQuarantine.MarkForQuarantine(QuarantineReason reason, string text) =>
         _quarantine.MarkForQuarantine(reason, text, Id, State);
 
     /// <inheritdoc/>
-    void IQuarantine.Describe(QuarantinedStore store) => _quarantine.UpdateDescription(store);
+    void IQuarantine.UpdateDescription(QuarantinedStore store) => _quarantine.UpdateDescription(store);
 
     /// <inheritdoc/>
     void IQuarantine.Delete(QuarantinedStore store) => _ = Task.Run(() => DeleteQuarantined(store));

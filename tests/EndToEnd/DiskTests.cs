@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;

@@ -1,4 +1,3 @@
-using Diststore.Client;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Http.Requests;
 using Diststore.Server.Http.Responses;

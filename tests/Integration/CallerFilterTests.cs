@@ -4,7 +4,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Runtime;
 
 namespace Diststore.Integration.Tests;
 

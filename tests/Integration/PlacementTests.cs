@@ -9,7 +9,6 @@ using Diststore.Core.Nodes;
 using Diststore.Grains;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Runtime;
 using Orleans.TestingHost;
 
 namespace Diststore.Integration.Tests;

@@ -24,7 +24,7 @@ internal sealed class SimNode(
     private SimDisk? _disk;
     private SimStore? _store;
     private SimClock? _clock;
-    private readonly SimQuarantine _kept = new(pump, applied);
+    private readonly SimQuarantine _quarantine = new(pump, applied);
 
     public Node? Node => Service as Node;
 
@@ -37,7 +37,7 @@ internal sealed class SimNode(
     public int StoreGeneration { get; private set; }
 
     /// <summary>The stores that this node has set aside.</summary>
-    public IReadOnlyList<QuarantinedStore> QuarantinedStores => _kept.All;
+    public IReadOnlyList<QuarantinedStore> QuarantinedStores => _quarantine.All;
 
     /// <summary>The virtual time since which the node has been a member, or <see cref="long.MaxValue"/>.</summary>
     public long MemberSince { get; set; }
@@ -60,13 +60,13 @@ internal sealed class SimNode(
         _clock = SimClock.Drifting(Pump, Scheduler);
         if (_disk?.Marked is { } marked)
         {
-            _kept.All.Add(marked);
+            _quarantine.All.Add(marked);
             _disk = null;
         }
 
-        if (_kept.Repaired is { } repaired)
+        if (_quarantine.Repaired is { } repaired)
         {
-            (_disk, _kept.Repaired) = (repaired, null);
+            (_disk, _quarantine.Repaired) = (repaired, null);
             StoreGeneration++;
         }
 
@@ -76,7 +76,7 @@ internal sealed class SimNode(
             StoreGeneration++;
         }
 
-        _store = new SimStore(_disk, Pump, _clock) { HistoryStarted = timeline.OnHistoryStarted, Quarantine = _kept };
+        _store = new SimStore(_disk, Pump, _clock) { HistoryStarted = timeline.OnHistoryStarted, Stores = _quarantine };
         var node = new Node(
             settings with
             {
@@ -158,7 +158,7 @@ internal sealed class SimNode(
     /// <param name="opens">False if not even the id and the state can be read without a repair.</param>
     public void DamageDisk(IReadOnlySet<string> unreadable, bool opens = true)
     {
-        _kept.AddDamaged(Disk, unreadable, opens);
+        _quarantine.AddDamaged(Disk, unreadable, opens);
         _disk = null;
     }
 

@@ -28,9 +28,9 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public Action<Guid, MemoryStore>? HistoryStarted { get; init; }
 
     /// <summary>The stores that the node has set aside.</summary>
-    public required SimQuarantine Quarantine { get; init; }
+    public required SimQuarantine Stores { get; init; }
 
-    public IReadOnlyList<QuarantinedStore> All => Quarantine.All;
+    public IReadOnlyList<QuarantinedStore> All => Stores.All;
 
     /// <summary>True after a failed write.</summary>
     public bool HasFailed => _failure is not null;
@@ -153,7 +153,7 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public void MarkForQuarantine(QuarantineReason reason, string text) =>
         disk.Marked ??= QuarantinedStore.Of(reason, text, time.GetUtcNow(), Id, State);
 
-    public ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted) => new(Quarantine.Read(wanted));
+    public ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted) => new(Stores.Read(wanted));
 
     public ValueTask<KeyVersion[]> ReadIndexAsync(long after) => new([]); // the simulated disks have no holes
 
@@ -161,11 +161,11 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
         QuarantinedStore damaged,
         IRepairSource source,
         CancellationToken cancellationToken
-    ) => Quarantine.RepairAsync(damaged, source);
+    ) => Stores.RepairAsync(damaged, source);
 
-    public void UpdateDescription(QuarantinedStore store) => Quarantine.Describe(store);
+    public void UpdateDescription(QuarantinedStore store) => Stores.Describe(store);
 
-    public void Delete(QuarantinedStore store) => Quarantine.All.Remove(store);
+    public void Delete(QuarantinedStore store) => Stores.All.Remove(store);
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 

@@ -104,12 +104,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             while (!_hasInputEnded && !_session.IsClosing)
             {
                 ValueTask<ReadResult> read = Input.ReadAsync();
-                if (!read.IsCompleted && MayHaveOutput)
-                {
-                    read = SendWhileReadingAsync(read.AsTask());
-                }
-
-                Receive(await read);
+                bool sendsMeanwhile = !read.IsCompleted && MayHaveOutput;
+                ValueTask<ReadResult> received = sendsMeanwhile ? SendWhileReadingAsync(read.AsTask()) : read;
+                Receive(await received);
                 if (_session.HasCommands)
                 {
                     await ExecuteAsync();

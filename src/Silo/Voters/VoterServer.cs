@@ -3,7 +3,6 @@ using System.Net;
 using System.Text.Json;
 using Diststore.Core.Paxos;
 using Diststore.Server.Connections.Cluster;
-using Microsoft.AspNetCore.Connections;
 
 namespace Diststore.Silo.Voters;
 

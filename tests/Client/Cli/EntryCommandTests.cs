@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Text;
 using Diststore.Cli;
 using Diststore.Cli.Invocation;
 using Diststore.Core.Model;

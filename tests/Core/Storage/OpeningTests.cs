@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Text;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage;
 using Diststore.Storage.Files;

@@ -1,4 +1,3 @@
-using System.Collections.Immutable;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;

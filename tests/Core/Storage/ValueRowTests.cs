@@ -3,7 +3,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage;
-using RocksDbSharp;
 
 namespace Diststore.Core.Tests.Storage;
 

@@ -1,4 +1,3 @@
-using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;

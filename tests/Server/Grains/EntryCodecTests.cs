@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Collections.Immutable;
 using System.IO.Pipelines;
 using Diststore.Core.Model.Entries;

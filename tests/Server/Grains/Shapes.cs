@@ -5,7 +5,6 @@ using Diststore.Core.Nodes.Discovery;
 using Diststore.Grains;
 using Diststore.Storage;
 using Microsoft.Extensions.DependencyInjection;
-using Orleans;
 using Orleans.Serialization;
 
 namespace Diststore.Server.Tests.Grains;

@@ -4,9 +4,7 @@ using Diststore.Silo.Membership;
 using Diststore.Silo.Voters;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
-using Orleans;
 using Orleans.Configuration;
-using Orleans.Runtime;
 
 namespace Diststore.Server.Tests.Silo;
 

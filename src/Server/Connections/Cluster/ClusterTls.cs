@@ -4,7 +4,6 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Diststore.Server.Connections.Tls;
 using Microsoft.AspNetCore.Connections;
-using Orleans;
 using Orleans.Connections.Security;
 
 namespace Diststore.Server.Connections.Cluster;
