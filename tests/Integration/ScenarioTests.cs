@@ -62,10 +62,12 @@ public sealed class ScenarioTests : IAsyncLifetime
 
         string third = NameOfThirdNode(await _nodes.TwoMastersAsync());
 
-        // The gateway uses the nodes in turn, so some of these reads reach the node that is no master.
+        // The gateway uses the nodes in turn, so some of these reads reach the node that is no master. A read without
+        // max-age would go on to the next node after a miss, instead of making that node search.
         foreach (string key in keys)
         {
-            Assert.Equal($"value of {key}", await GetAsync($"/get/{key}"));
+            Response response = await _gateway.GetAsync($"/get/{key}", cacheControl: "max-age=60");
+            Assert.Equal(new Response(200, $"value of {key}"), response);
         }
 
         Datagram query = _nodes

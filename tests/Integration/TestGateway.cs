@@ -48,22 +48,24 @@ internal sealed class TestGateway : IAsyncDisposable
         return gateway;
     }
 
-    public Task<Response> GetAsync(string target) => SendAsync(HttpMethod.Get, target);
+    public async Task<Response> GetAsync(string target, string? cacheControl = null)
+    {
+        using var request = new HttpRequestMessage(HttpMethod.Get, target);
+        if (cacheControl is not null)
+        {
+            request.Headers.Add("Cache-Control", cacheControl);
+        }
 
-    public Task<Response> DeleteAsync(string target) => SendAsync(HttpMethod.Delete, target);
+        return await ReadAsync(_http.SendAsync(request));
+    }
+
+    public Task<Response> DeleteAsync(string target) => ReadAsync(_http.DeleteAsync(target));
 
     /// <summary>Posts a form with a key and a value, as <c>curl -d key=... -d value=...</c> does.</summary>
     public async Task<Response> PostAsync(string target, string key, string value)
     {
         using var form = new FormUrlEncodedContent([new("key", key), new("value", value)]);
-        return await SendAsync(HttpMethod.Post, target, form);
-    }
-
-    public async Task<Response> SendAsync(HttpMethod method, string target, HttpContent? content = null)
-    {
-        using var request = new HttpRequestMessage(method, target) { Content = content };
-        using HttpResponseMessage response = await _http.SendAsync(request);
-        return new Response((int)response.StatusCode, await response.Content.ReadAsStringAsync());
+        return await ReadAsync(_http.PostAsync(target, form));
     }
 
     public async ValueTask DisposeAsync()
@@ -72,5 +74,11 @@ internal sealed class TestGateway : IAsyncDisposable
         await _app.StopAsync();
         await _app.DisposeAsync();
         _log.Dispose();
+    }
+
+    private static async Task<Response> ReadAsync(Task<HttpResponseMessage> sending)
+    {
+        using HttpResponseMessage response = await sending;
+        return new Response((int)response.StatusCode, await response.Content.ReadAsStringAsync());
     }
 }

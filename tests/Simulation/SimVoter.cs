@@ -97,10 +97,8 @@ internal sealed class SimVoter(
             Saved();
         }
 
-        await Task.Delay(
-            TimeSpan.FromMilliseconds(Pump.Random.NextDouble() * (Pump.Random.Next(20) == 0 ? 60 : 3)),
-            _clock
-        );
+        double milliseconds = Pump.Random.NextDouble() * (Pump.Random.Next(20) == 0 ? 60 : 3);
+        await Task.Delay(TimeSpan.FromMilliseconds(milliseconds), _clock);
         Disk = state;
         Saved();
     }
