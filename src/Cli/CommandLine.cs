@@ -43,7 +43,8 @@ internal static class CommandLine
             return Task.FromResult(ExitCode.Usage);
         }
 
-        // Ctrl-C cancels the command. It then has this time to end.
+        // Ctrl-C cancels the command, which then has ProcessTerminationTimeout to end. In a test it is null, so that
+        // the library does not handle the signals of the test's process.
         var configuration = new InvocationConfiguration
         {
             EnableDefaultExceptionHandler = false,
@@ -84,7 +85,10 @@ internal static class CommandLine
         return parsed.Errors.Count > 0 ? parsed.Errors[0].Message : null;
     }
 
-    /// <summary>Creates the root command. If the first argument names a command, only that one is added.</summary>
+    /// <summary>
+    /// Creates the root command. If the first argument names a command, only that one is created, so that the program
+    /// starts faster.
+    /// </summary>
     public static RootCommand CreateRoot(Terminal terminal, string? firstArgument = null)
     {
         var shared = new SharedOptions();
@@ -107,7 +111,8 @@ internal static class CommandLine
     private static string FullName(CommandResult command) =>
         command.Parent is CommandResult parent ? $"{FullName(parent)} {command.Command.Name}" : "diststore";
 
-    // The parser would take an unknown option for a key, a value or a prefix.
+    // Returns the first word before "--" that looks like an option but was parsed as an argument. Without this check, a
+    // mistyped option would be used as a key, a value or a prefix.
     private static string? FindUnknownOption(ParseResult parsed)
     {
         foreach (Token token in parsed.Tokens)

@@ -16,10 +16,12 @@ namespace Diststore.Client;
 /// </remarks>
 public sealed class DiststoreClient : IDisposable
 {
+    // A session (see StartSession) is a second instance of this class. It shares the options, the runner and the leases
+    // with the client that started it.
     private readonly DiststoreClientOptions _options;
     private readonly CallRunner _runner;
     private readonly ClientInstruments? _instruments; // null in a session, which owns nothing to dispose
-    private readonly Session? _session;
+    private readonly Session? _session; // null unless this instance is a session
     private readonly EntryReads _reads;
     private readonly EntryWrites _writes;
     private readonly Listings _listings;
@@ -72,7 +74,10 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Operations on the cluster, for operators.</summary>
     public ClusterOperations Cluster => new(_runner, _options.Timeout);
 
-    /// <summary>The sequence of the last write in this session, to continue it in another process.</summary>
+    /// <summary>
+    /// The sequence of the last write in this session, or 0 if this client is not a session. Pass it to
+    /// <see cref="StartSession"/> to continue the session in another process.
+    /// </summary>
     public long SessionSequence => _session?.Sequence ?? 0;
 
     /// <summary>Creates a client whose reads show its own writes, whichever node responds.</summary>
@@ -124,7 +129,10 @@ public sealed class DiststoreClient : IDisposable
         return new DiststoreEntry<T>(entry.Info, value);
     }
 
-    /// <summary>Reads a key from the masters or, if it is local-only, from any node. May return null.</summary>
+    /// <summary>
+    /// Reads a key from the masters or, if it is a local-only entry, from the node that has it. Returns null if the key
+    /// does not exist.
+    /// </summary>
     /// <exception cref="DiststoreException">The read failed, or a node did not respond.</exception>
     public Task<DiststoreEntry?> GetAnywhereAsync(
         string key,
@@ -359,7 +367,7 @@ public sealed class DiststoreClient : IDisposable
     /// <returns>The lease. The caller disposes of it to release it.</returns>
     /// <exception cref="InvalidOperationException">The key has a value that is not a lease.</exception>
     /// <exception cref="DiststoreRequestException">
-    /// The cluster rejected the request, for example because of the token.
+    /// The cluster rejected the request, for example because the bearer token does not permit it.
     /// </exception>
     /// <exception cref="DiststoreResponseException">A response does not come from a Diststore server.</exception>
     public Task<DiststoreLease> AcquireLeaseAsync(
@@ -383,7 +391,7 @@ public sealed class DiststoreClient : IDisposable
         CancellationToken cancellationToken = default
     ) => _leases.TryAcquireAsync(key, term, cancellationToken);
 
-    /// <summary>Streams changes in order, each once, across failovers. Superseded changes may be skipped.</summary>
+    /// <summary>Streams changes in order, each once, across failovers. Overwritten changes may be skipped.</summary>
     /// <exception cref="DiststoreChangesGoneException">The changes are no longer available.</exception>
     /// <exception cref="DiststoreException">The watch failed.</exception>
     public IAsyncEnumerable<Change> WatchAsync(
@@ -394,7 +402,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Streams the current entries and then all changes, for example to maintain a local copy.</summary>
     /// <remarks>
     /// The stream begins with <see cref="ChangeKind.Reset"/>, a put for each entry, and <see cref="ChangeKind.Ready"/>.
-    /// Changes follow. If the position is lost, the stream starts over with a reset. With
+    /// Changes follow. If the next ones are no longer available, the stream starts over with a reset. With
     /// <see cref="WatchOptions.Since"/> it begins with the changes after that id, if they are still available. It
     /// continues while the cluster does not respond, for up to
     /// <see cref="DiststoreClientOptions.WatchTimeout"/>.
@@ -421,6 +429,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Closes all connections. Has no effect on a session.</summary>
     public void Dispose()
     {
+        // Only the client that created the runner has instruments. A session must not close the shared connections.
         if (_instruments is not null)
         {
             _runner.Dispose();
@@ -440,13 +449,14 @@ public sealed class DiststoreClient : IDisposable
         {
             ConnectTimeout = options.ConnectTimeout,
             MaxConnectionsPerServer = options.MaxConnectionsPerAddress,
-            // Resolves host names again from time to time.
+            // Replaces connections from time to time, so that the client notices a new IP address of a host name.
             PooledConnectionLifetime = TimeSpan.FromMinutes(5),
             AutomaticDecompression = DecompressionMethods.None,
         };
         TlsFiles.Apply(options, handler.SslOptions);
         options.ConfigureHandler?.Invoke(handler);
-        // Otherwise http_proxy in the environment would route the token through a proxy.
+        // Uses only a proxy that ConfigureHandler has set. Otherwise the environment variable http_proxy would send the
+        // requests, with their bearer token, through a proxy.
         handler.UseProxy = handler.Proxy is not null;
         handler.AllowAutoRedirect = false;
         handler.UseCookies = false;

@@ -6,11 +6,13 @@ public sealed class DiststoreClientOptions
     /// <summary>The maximum number of <see cref="Addresses"/>.</summary>
     public const int MaxAddresses = 64;
 
-    // Less than the default Masters:IdempotencyRetention of 10 minutes. A later retry could be applied twice.
+    // A call must end before the cluster forgets its idempotency key, by default after 10 minutes
+    // (Masters:IdempotencyRetention). Otherwise a late retry could apply the write a second time.
     private static readonly TimeSpan MaxTimeout = TimeSpan.FromMinutes(5);
 
-    private const int MinBytes = 64 * 1024;
-    private const int MaxBytes = 1024 * 1024 * 1024;
+    // The valid range of MaxResponseBytes and MaxChangeBytes.
+    private const int MinSizeLimitBytes = 64 * 1024;
+    private const int MaxSizeLimitBytes = 1024 * 1024 * 1024;
 
     /// <summary>The addresses of nodes or gateways, such as <c>http://host:8181/path</c>.</summary>
     public IList<Uri> Addresses { get; set; } = [];
@@ -21,7 +23,7 @@ public sealed class DiststoreClientOptions
     /// <summary>The bearer token of each request, or null for none.</summary>
     public string? Token { get; set; }
 
-    /// <summary>Returns the token for all attempts of a call, instead of <see cref="Token"/>.</summary>
+    /// <summary>Returns the bearer token for all attempts of a call, instead of <see cref="Token"/>.</summary>
     public Func<CancellationToken, ValueTask<string?>>? TokenProvider { get; set; }
 
     /// <summary>The maximum duration of a call including retries, up to 5 minutes. The default is 30 seconds.</summary>
@@ -44,16 +46,24 @@ public sealed class DiststoreClientOptions
     /// <summary>The maximum delay between attempts. The default is 1 second.</summary>
     public TimeSpan MaxRetryDelay { get; set; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>The time until a watch without a response fails, or infinite. The default is 5 minutes.</summary>
+    /// <summary>
+    /// The time after which a watch fails if it receives nothing from any address. It can be infinite. The default is 5
+    /// minutes.
+    /// </summary>
     public TimeSpan WatchTimeout { get; set; } = TimeSpan.FromMinutes(5);
 
-    /// <summary>The time after which a watch leaves a silent server. The default is 30 seconds.</summary>
+    /// <summary>
+    /// The time after which a watch closes a silent connection and tries the next address. The default is 30 seconds.
+    /// </summary>
     public TimeSpan WatchIdleTimeout { get; set; } = TimeSpan.FromSeconds(30);
 
     /// <summary>The maximum size of a response in memory. Streams are not limited. The default is 32 MiB.</summary>
     public int MaxResponseBytes { get; set; } = 32 * 1024 * 1024;
 
-    /// <summary>The maximum size of a change in a watch, in Base64. The default is 16 MiB.</summary>
+    /// <summary>
+    /// The maximum size in bytes of one change in a watch: a line of JSON with the value in Base64. The default is 16
+    /// MiB.
+    /// </summary>
     public int MaxChangeBytes { get; set; } = 16 * 1024 * 1024;
 
     /// <summary>The maximum number of connections per address. Further requests wait. The default is 256.</summary>
@@ -66,7 +76,9 @@ public sealed class DiststoreClientOptions
     /// <summary>A PEM file with the client's certificate, for servers that require one.</summary>
     public string? CertificateFile { get; set; }
 
-    /// <summary>A PEM file with the key of <see cref="CertificateFile"/>, or null if that file has it too.</summary>
+    /// <summary>
+    /// A PEM file with the private key of <see cref="CertificateFile"/>, or null if that file has it too.
+    /// </summary>
     public string? KeyFile { get; set; }
 
     /// <summary>Configures the handler that the client creates, for example with a proxy.</summary>
@@ -133,7 +145,7 @@ public sealed class DiststoreClientOptions
 
         foreach (Uri address in Addresses.Take(MaxAddresses).Where(static address => !IsAddress(address)))
         {
-            // The user info may contain a password.
+            // The message omits the address's user name and password.
             string shown = address is { IsAbsoluteUri: true }
                 ? address.GetComponents(UriComponents.HttpRequestUrl, UriFormat.UriEscaped)
                 : $"{address}";
@@ -156,9 +168,9 @@ public sealed class DiststoreClientOptions
         ];
         foreach ((string name, int value) in sizes)
         {
-            if (value is < MinBytes or > MaxBytes)
+            if (value is < MinSizeLimitBytes or > MaxSizeLimitBytes)
             {
-                yield return $"{name} must be {MinBytes} to {MaxBytes} bytes, but is {value}.";
+                yield return $"{name} must be {MinSizeLimitBytes} to {MaxSizeLimitBytes} bytes, but is {value}.";
             }
         }
 

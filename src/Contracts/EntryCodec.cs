@@ -13,8 +13,9 @@ namespace Diststore.Contracts;
 /// Serializes an entry as one block of bytes. Codecs that Orleans generates track each object, to write it only once.
 /// In a sync with thousands of entries per page, this tracking would dominate the cost.
 /// <para>
-/// Format: version, flags (1: tombstone, 2: expires, 4: has a media type), UTC ticks of the expiry, media type, key,
-/// value. Numbers are little-endian. A string is written as its length, followed by its UTF-8 bytes.
+/// Format: the entry's version (epoch and sequence), flags (1: tombstone, 2: expires, 4: has a media type), UTC ticks
+/// of the expiry, media type, key, value. Numbers are little-endian. A string is written as its length, followed by its
+/// UTF-8 bytes.
 /// </para>
 /// <para>
 /// The methods are generic, so they are not compiled ahead of time. <c>AggressiveOptimization</c> skips the slow first
@@ -28,7 +29,7 @@ public sealed class EntryCodec : IFieldCodec<Entry>
     private const byte ExpiresFlag = 2;
     private const byte ContentTypeFlag = 4;
     private const int MaxBytesOnStack = 256; // for one string
-    private const int FixedBytes = (2 * sizeof(long)) + 1 + sizeof(int); // version, flags, length of the key
+    private const int FixedBytes = (2 * sizeof(long)) + 1 + sizeof(int); // epoch, sequence, flags, length of the key
 
     /// <inheritdoc/>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
@@ -48,6 +49,7 @@ public sealed class EntryCodec : IFieldCodec<Entry>
 
         ReferenceCodec.MarkValueField(writer.Session);
         writer.WriteFieldHeader(fieldIdDelta, expectedType, typeof(Entry), WireType.LengthPrefixed);
+        // Orleans' interface calls the entry `value`, so `value.Value` is the entry's value.
         int keyBytes = Encoding.UTF8.GetByteCount(value.Key);
         int contentTypeBytes = value.ContentType is null ? 0 : Encoding.UTF8.GetByteCount(value.ContentType);
         int expiryFieldBytes = value.ExpiresAt is null ? 0 : sizeof(long);
@@ -85,22 +87,22 @@ public sealed class EntryCodec : IFieldCodec<Entry>
 
     // Replaces Orleans' method for strings, which has a bug. It throws if a string has 512 bytes or more, and its first
     // character does not fit into the rest of the buffer's segment.
-    private static void WriteText<TBufferWriter>(ref Writer<TBufferWriter> writer, string text, int bytes)
+    private static void WriteText<TBufferWriter>(ref Writer<TBufferWriter> writer, string text, int byteCount)
         where TBufferWriter : IBufferWriter<byte>
     {
-        if (bytes <= MaxBytesOnStack)
+        if (byteCount <= MaxBytesOnStack)
         {
             Span<byte> buffer = stackalloc byte[MaxBytesOnStack];
             Encoding.UTF8.GetBytes(text, buffer);
-            writer.Write(buffer[..bytes]);
+            writer.Write(buffer[..byteCount]);
             return;
         }
 
-        byte[] rented = ArrayPool<byte>.Shared.Rent(bytes);
+        byte[] rented = ArrayPool<byte>.Shared.Rent(byteCount);
         try
         {
             Encoding.UTF8.GetBytes(text, rented);
-            writer.Write(rented.AsSpan(0, bytes));
+            writer.Write(rented.AsSpan(0, byteCount));
         }
         finally
         {
@@ -155,6 +157,6 @@ public sealed class EntryCodec : IFieldCodec<Entry>
     }
 }
 
-/// <summary>Returns the entry itself, because entries are immutable.</summary>
+/// <summary>Tells Orleans to pass an entry on without copying it, because entries are immutable.</summary>
 [RegisterCopier]
 public sealed class EntryCopier : ShallowCopier<Entry>;

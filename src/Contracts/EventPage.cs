@@ -4,7 +4,10 @@ namespace Diststore.Contracts;
 
 /// <summary>Events that a node has stored since it was last asked.</summary>
 /// <param name="Log">The id of the node's event log. It changes when the process restarts.</param>
-/// <param name="Through">The revision of the log. Pass it as the start of the next page.</param>
+/// <param name="Through">
+/// The revision of the event log: a counter that rises as the node stores events. Pass it as <c>after</c> to
+/// <see cref="IPeerGrain.ReadEventsAsync"/> to get the next page.
+/// </param>
 /// <param name="Events">The events, in any order.</param>
 [GenerateSerializer, Immutable, Alias("diststore.eventpage")]
 public sealed record EventPage(

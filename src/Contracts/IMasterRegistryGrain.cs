@@ -2,7 +2,7 @@ using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Contracts;
 
-/// <summary>The registry grain, as nodes call it. It is a singleton, whose key is always 0.</summary>
+/// <summary>The registry grain, as nodes call it. It is a singleton, whose grain key is always 0.</summary>
 [Alias("diststore.IMasterRegistryGrain")]
 public interface IMasterRegistryGrain : IGrainWithIntegerKey, IRegistry;
 
@@ -10,7 +10,7 @@ public interface IMasterRegistryGrain : IGrainWithIntegerKey, IRegistry;
 [Alias("diststore.IMembersGrain")]
 public interface IMembersGrain : IGrainWithIntegerKey
 {
-    /// <summary>Returns the members. A gateway without a known node calls this first.</summary>
+    /// <summary>Returns the cluster's nodes. A gateway that knows no node yet calls this first.</summary>
     [Alias("GetMembers")]
     Task<MemberList> GetMembersAsync();
 }

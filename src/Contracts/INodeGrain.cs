@@ -7,9 +7,9 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Contracts;
 
 /// <summary>
-/// The grain of a node, as gateways call it. The key is the node's name, and the grain runs only in the silo of that
-/// name. While the node shuts down, the methods of this interface throw <see cref="NodeNotFoundException"/> without any
-/// effect, and the gateway can call another node.
+/// The grain of a node, as gateways call it. The grain key is the node's name, and the grain runs only in the silo of
+/// that name. While the node shuts down, the methods of this interface throw <see cref="NodeNotFoundException"/>
+/// without any effect, and the gateway can call another node.
 /// </summary>
 [Alias("diststore.INodeGrain")]
 public interface INodeGrain : IGrainWithStringKey, INamedNode
@@ -29,7 +29,7 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     [Alias("GetGatewayInvalidations")]
     Task<GatewayInvalidationReply?> GetGatewayInvalidationsAsync(GatewayInvalidationRequest request);
 
-    /// <summary>Publishes or fetches messages through the primary.</summary>
+    /// <summary>Publishes or fetches pub/sub messages of Redis clients through the primary.</summary>
     [Alias("Exchange")]
     Task<MessageReply> ExchangeAsync(MessageRequest request);
 
@@ -38,8 +38,9 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     Task<ReadResult> GetAsync(string key, ReadOptions options);
 
     /// <summary>
-    /// Reads at most <see cref="BatchLimits.MaxRequests"/> keys, from other nodes if necessary. Ends after a key that
-    /// cannot be read, or when the values reach about <see cref="BatchLimits.MaxResponseBytes"/>.
+    /// Reads at most <see cref="BatchLimits.MaxRequests"/> keys, from other nodes if necessary. The reply can have
+    /// fewer results than keys: it ends after a key that cannot be read, or when the values reach about
+    /// <see cref="BatchLimits.MaxResponseBytes"/>.
     /// </summary>
     [Alias("GetMany")]
     Task<ReadResult[]> GetManyAsync(MultiGetRequest query);
@@ -88,7 +89,9 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     [Alias("ReportActivity")]
     Task ReportStatsAsync(Guid gateway, ProcessStats report);
 
-    /// <summary>Reserves the role of a master that restarts within <paramref name="time"/>.</summary>
+    /// <summary>
+    /// Starts the maintenance of a master: if it stops within <paramref name="time"/>, it gets a restart reservation.
+    /// </summary>
     [Alias("Maintain"), OperatorCall]
     Task<RoleResult> MaintainAsync(string node, TimeSpan time);
 
@@ -105,8 +108,8 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     Task ReportAsync(OperatorRequest request);
 
     /// <summary>
-    /// Returns the members once their version is higher than <paramref name="known"/>, or after
-    /// <paramref name="timeout"/>, at most <see cref="MaxMembersWait"/>.
+    /// Returns the cluster's nodes once <see cref="MemberList.Version"/> is higher than <paramref name="known"/>, or
+    /// after <paramref name="timeout"/>, at most <see cref="MaxMembersWait"/>.
     /// </summary>
     [Alias("WaitForMembers")]
     Task<MemberList> WaitForMembersAsync(long known, TimeSpan timeout);
@@ -124,12 +127,15 @@ public interface IPeerGrain : IGrainWithStringKey, IPeer
     Task AddEventsAsync(ClusterEvent[] events);
 
     /// <summary>
-    /// Returns the events after a revision of this node's event log. If the log's id differs, returns all events.
+    /// Returns the events after a revision of this node's event log. If <paramref name="log"/> is not the id of that
+    /// event log, the node has restarted since the caller's last page, and returns all events.
     /// </summary>
     [Alias("ReadEvents"), ResponseTimeout(CallTimeouts.Limit)]
     Task<EventPage> ReadEventsAsync(Guid log, long after);
 }
 
-/// <summary>Forwards calls to a node through a relay. The grain's key contains the names of both nodes.</summary>
+/// <summary>
+/// Forwards calls to a node through a relay. The grain key contains the names of the relay and of the called node.
+/// </summary>
 [Alias("diststore.IRelayGrain")]
 public interface IRelayGrain : IGrainWithStringKey, IPeer;

@@ -27,8 +27,8 @@ public interface IStatsGrain : IGrainWithStringKey
 /// <param name="Gateways">The reports of gateways.</param>
 /// <param name="Role">This node's role.</param>
 /// <param name="Keys">The number of keys that it holds.</param>
-/// <param name="Sync">Its progress if it is a learner.</param>
-/// <param name="Disk">Its disk.</param>
+/// <param name="Sync">The progress of its sync, if it is a learner.</param>
+/// <param name="Disk">The state of its disk.</param>
 [GenerateSerializer, Immutable, Alias("diststore.nodeactivity")]
 public sealed record NodeStats(
     [property: Id(0)] ProcessStats Stats,

@@ -12,7 +12,8 @@ namespace Diststore.Gateway;
 
 /// <summary>
 /// Runs the Orleans client in its own host, so that the gateway can answer 503 before a silo is up. Once connected, it
-/// keeps the list of live nodes and the copies up to date.
+/// keeps the list of live nodes and the local cache up to date, and reports the gateway's stats. In the names of
+/// Orleans' types, "gateway" means the port of a silo for clients, and not this process.
 /// </summary>
 internal sealed partial class ClusterConnection(
     GatewaySettings settings,
@@ -27,15 +28,15 @@ internal sealed partial class ClusterConnection(
 ) : BackgroundService
 {
     private static readonly TimeSpan RetryPeriod = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan GatewayListPeriod = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan EndpointRefreshPeriod = TimeSpan.FromSeconds(1);
 
     private readonly GatewayEndpoints _endpoints = new(
         settings.Gateways,
         Dns.GetHostAddressesAsync,
-        GatewayListPeriod,
+        EndpointRefreshPeriod,
         time
     );
-    private readonly RetryLog _attempts = new();
+    private readonly RetryLog _retryLog = new();
 
     /// <inheritdoc/>
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
@@ -53,7 +54,7 @@ internal sealed partial class ClusterConnection(
 
             var grains = client.Services.GetRequiredService<IClusterClient>();
             nodes.Connect(name => grains.GetGrain<INodeGrain>(name));
-            var members = new MembershipWatcher(
+            var membershipWatcher = new MembershipWatcher(
                 nodes,
                 () => _endpoints.Description,
                 time,
@@ -62,7 +63,7 @@ internal sealed partial class ClusterConnection(
             var upstream = new InvalidationUpstream(nodes, time, loggers.CreateLogger<InvalidationUpstream>());
             var reporter = new StatsReporter(stats, nodes, time, loggers.CreateLogger<StatsReporter>());
             await Task.WhenAll(
-                members.RunAsync(grains.GetGrain<IMembersGrain>(primaryKey: 0), stoppingToken),
+                membershipWatcher.RunAsync(grains.GetGrain<IMembersGrain>(primaryKey: 0), stoppingToken),
                 copies.FollowAsync(upstream, time, stoppingToken),
                 reporter.RunAsync(stoppingToken)
             );
@@ -110,7 +111,7 @@ internal sealed partial class ClusterConnection(
             cluster.ClusterId = settings.Cluster.Id;
             cluster.ServiceId = settings.Cluster.Id;
         });
-        client.Configure<GatewayOptions>(gateway => gateway.GatewayListRefreshPeriod = GatewayListPeriod);
+        client.Configure<GatewayOptions>(gateway => gateway.GatewayListRefreshPeriod = EndpointRefreshPeriod);
         client.Configure<ClientMessagingOptions>(messaging =>
         {
             messaging.ResponseTimeout = NodePool.CallTimeout;
@@ -132,7 +133,8 @@ internal sealed partial class ClusterConnection(
 
         client.AddGatewayCountChangedHandler(OnConnectionCountChanged);
 
-        // Turns off Orleans' retries, which would go on for half a minute without a message. ConnectAsync retries.
+        // Turns off Orleans' retries, which would go on for half a minute and log nothing. ConnectAsync retries
+        // instead.
         client.UseConnectionRetryFilter(static (_, _) => Task.FromResult(false));
         client.Services.AddSingleton<IGatewayListProvider>(_endpoints);
     }
@@ -141,7 +143,9 @@ internal sealed partial class ClusterConnection(
     {
         string message = exception.GetBaseException().Message.ReplaceLineEndings(" ").TrimEnd('.');
         string reason = $"{_endpoints.Description}: {message}";
-        if (_attempts.OnFailure(reason))
+
+        // RetryLog decides whether this failure is logged, so that the retries do not flood the log.
+        if (_retryLog.OnFailure(reason))
         {
             LogNotConnected(reason);
         }

@@ -14,21 +14,27 @@ using Diststore.Gateway.Settings;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// Forwards requests to the live nodes, round-robin. A failed read is retried at another node. A write is retried only
-/// if nothing was sent, because its outcome is unknown otherwise.
+/// Forwards a gateway's requests to the live nodes, round-robin. A failed read is retried at another node. A write is
+/// retried only if nothing was sent, because its outcome is unknown otherwise. A node whose call fails is
+/// <em>ejected</em>: <see cref="NodePool"/> avoids it for a while.
 /// </summary>
 internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessageBus, IClusterStats, IClusterEvents
 {
-    // An attempt makes up to two calls, a batched read and a single read. Each can take NodePool.ReadTimeout.
+    // An attempt to read one key makes up to two calls: a batched read, which carries the keys of many requests, and
+    // then a read of that key alone. Each call can take NodePool.ReadTimeout.
     private const int MaxReadAttempts = 3;
 
-    // A node that waits for a change must reply well within NodePool.ReadTimeout. Otherwise it would count as failed.
-    private static readonly TimeSpan MaxWait = NodePool.ReadTimeout / 2;
+    // The longest time that a node may hold a poll for changes or invalidations before it replies. It is well below
+    // NodePool.ReadTimeout, because the node would otherwise count as failed.
+    private static readonly TimeSpan MaxLongPollWait = NodePool.ReadTimeout / 2;
 
-    /// <summary>The limit of concurrent single-key reads. Each can return a value of any size.</summary>
+    /// <summary>
+    /// The limit of concurrent reads that are not batched. It bounds memory, because each can return a value of any
+    /// size.
+    /// </summary>
     internal const int MaxSingleReads = 128;
 
-    /// <summary>The limit of queued single-key reads. Further reads are refused.</summary>
+    /// <summary>The limit of reads that wait for their turn. Further reads are refused.</summary>
     internal const int MaxWaitingReads = 4096;
 
     /// <summary>The time after which a queued read is refused.</summary>
@@ -37,19 +43,20 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     /// <summary>The time after which a queued write is refused.</summary>
     internal static readonly TimeSpan MaxWriteWait = TimeSpan.FromSeconds(2);
 
-    private const string NoReplyToWrite = "the node did not answer";
-    private const string NoReplyToRead = "the node does not answer";
-    private const string NoReplyToOperator =
+    private const string NoReplyToWriteReason = "the node did not answer";
+    private const string NoReplyToReadReason = "the node does not answer";
+    private const string NoReplyToOperatorReason =
         "the node did not answer, so the outcome is unknown; check GET /v1/cluster";
 
     private static readonly ReadResult TooManyReads = FailedRead(ReadOutcome.Busy, "too many reads wait already");
 
     private readonly NodePool _nodes;
-    private readonly CachedReads _reads;
+    private readonly CachedReads _cachedReads;
     private readonly RequestBatcher<string, ReadResult?> _batchedReads;
     private readonly ConcurrencyLimiter _readLimiter;
 
-    // Reads of local entries have their own limiter, because a call to a named node has a longer timeout.
+    // Reads of local-only entries have their own limiter. They may go to a named node, with a longer timeout, and would
+    // then keep other reads waiting.
     private readonly ConcurrencyLimiter _localReadLimiter;
     private readonly WriteForwardingLimiter _writeLimiter;
     private readonly LocalCache? _copies; // null if the gateway keeps no copies
@@ -67,7 +74,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     {
         _settings = settings;
         _copies = copies.Cache;
-        _reads = new CachedReads(
+        _cachedReads = new CachedReads(
             copies.Cache,
             copies.Name,
             copies.MaxStaleness,
@@ -100,9 +107,10 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     /// <inheritdoc/>
     public bool HasLostPrimary => Availability.HasLostPrimary;
 
-    private string NoAnswerReason => _nodes.NotReadyReason ?? "no node answers";
+    // The details of failed results. If the gateway is not ready, its reason replaces each of them.
+    private string NoNodeAnswersReason => _nodes.NotReadyReason ?? "no node answers";
 
-    private string UnreachableReason => _nodes.NotReadyReason ?? "no node could be reached";
+    private string NoNodeReachedReason => _nodes.NotReadyReason ?? "no node could be reached";
 
     private string NotSentReason =>
         _nodes.NotReadyReason ?? "the node has just died, and nothing was sent to it; try again";
@@ -112,20 +120,21 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         string key,
         ReadOptions options = default,
         CancellationToken cancellationToken = default
-    ) => _reads.GetAsync(key, options);
+    ) => _cachedReads.GetAsync(key, options);
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ReadResult> ReadFromClusterAsync(string key, ReadOptions options)
     {
-        ReadResult last = FailedRead(ReadOutcome.Unavailable);
+        ReadResult lastResult = FailedRead(ReadOutcome.Unavailable);
         for (int attempt = 0; attempt < MaxReadAttempts; attempt++)
         {
             if (options.AcceptsAnyCopy)
             {
                 try
                 {
-                    // A batched read finds only the entries that the node has itself, and returns null for a miss.
-                    // If its queue is full, it returns TooManyReads. A single read would then only add to the load.
+                    // A batched read finds only the entries that the node has itself. For a miss it returns null, and
+                    // the read of this key alone follows below. If the batcher's queue is full, it returns
+                    // TooManyReads. That is the final result, because another read would only add to the load.
                     ReadResult? batched = await _batchedReads.SendAsync(key);
                     if (batched is not null)
                     {
@@ -146,25 +155,26 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
             try
             {
-                last = await ReadFromNodeAsync(key, options);
+                lastResult = await ReadFromNodeAsync(key, options);
             }
             finally
             {
                 _readLimiter.Release();
             }
 
-            if (last.Outcome != ReadOutcome.Unavailable)
+            if (lastResult.Outcome != ReadOutcome.Unavailable)
             {
-                return last;
+                return lastResult;
             }
         }
 
-        return last with
+        return lastResult with
         {
-            Detail = last.Detail ?? NoAnswerReason,
+            Detail = lastResult.Detail ?? NoNodeAnswersReason,
         };
     }
 
+    // Sends the keys that _batchedReads has collected to one node.
     private async Task<ReadResult?[]> ReadBatchAsync(string[] keys)
     {
         if (_nodes.Next() is not { } node)
@@ -209,10 +219,11 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             return new ValueTask<MultiGetResult>(ReadSnapshotAsync(query));
         }
 
-        return _reads.GetManyAsync(query);
+        return _cachedReads.GetManyAsync(query);
     }
 
-    // Returns at least the first result. Tries another node if one does not reply or has no result.
+    // Returns the results of the first keys, at least one. Tries another node if a node does not reply, or if even the
+    // first key is unavailable there.
     private Task<ReadResult[]> ReadManyFromClusterAsync(MultiGetRequest query)
     {
         return _readLimiter.RunAsync(ReadAsync, static () => [TooManyReads]);
@@ -225,14 +236,15 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             );
             if (results is null || results.Length == 0)
             {
-                return [FailedRead(ReadOutcome.Unavailable, NoAnswerReason)];
+                return [FailedRead(ReadOutcome.Unavailable, NoNodeAnswersReason)];
             }
 
             return results;
         }
     }
 
-    // Any node can begin the snapshot at the primary. Further pages are read from the primary itself.
+    // A strong read of several keys takes all entries from one snapshot of the primary's store. Any node can ask the
+    // primary for that snapshot. If the reply lacks some entries, the gateway reads those from the primary itself.
     private Task<MultiGetResult> ReadSnapshotAsync(MultiGetRequest query)
     {
         return _readLimiter.RunAsync(ReadAsync, static () => MultiGetResult.Failed(TooManyReads));
@@ -269,7 +281,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             isFinal: static page => page.IsAvailable || page.IsBusy
         );
         return result
-            ?? new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Node: "", NoAnswerReason);
+            ?? new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Node: "", NoNodeAnswersReason);
     }
 
     /// <inheritdoc/>
@@ -278,12 +290,12 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         CancellationToken cancellationToken = default
     )
     {
-        ChangesQuery limited = query with { Wait = LimitWait(query.Wait) };
+        ChangesQuery limited = query with { Wait = LimitLongPollWait(query.Wait) };
         ChangesResult? result = await ReadFromAnyNodeAsync(
             grain => grain.ReadChangesAsync(limited),
             isFinal: static page => page.Outcome != ChangesOutcome.Unavailable
         );
-        return result ?? new ChangesResult(ChangesOutcome.Unavailable, Entries: [], Node: "", NoAnswerReason);
+        return result ?? new ChangesResult(ChangesOutcome.Unavailable, Entries: [], Node: "", NoNodeAnswersReason);
     }
 
     /// <inheritdoc/>
@@ -292,8 +304,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         CancellationToken cancellationToken = default
     )
     {
-        // Prefer the node that answered this client before. Another one would not know which invalidation datagrams
-        // the client has seen.
+        // Prefer the node that answered this client before. Each node numbers the invalidation datagrams that it has
+        // relayed, and LastInvalidation is such a number. Another node could not tell from it what the client has seen.
         long now = _time.GetTimestamp();
         ClusterNode? node = _nodes.All.FirstOrDefault(known =>
             known.InvalidationSource == request.LastInvalidation.IncarnationId
@@ -306,7 +318,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             return null;
         }
 
-        GatewayInvalidationRequest limited = request with { Wait = LimitWait(request.Wait) };
+        GatewayInvalidationRequest limited = request with { Wait = LimitLongPollWait(request.Wait) };
         try
         {
             GatewayInvalidationReply? reply = await CallAsync(
@@ -326,9 +338,9 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default) =>
-        LimitWriteAsync(transaction.SizeBytes, () => WriteAndKeepCopyAsync(transaction, cancellationToken));
+        RunWithinWriteLimitAsync(transaction.SizeBytes, () => WriteAndKeepCopyAsync(transaction, cancellationToken));
 
-    private async ValueTask<WriteResult> LimitWriteAsync(int bytes, Func<ValueTask<WriteResult>> write)
+    private async ValueTask<WriteResult> RunWithinWriteLimitAsync(int bytes, Func<ValueTask<WriteResult>> write)
     {
         if (!await _writeLimiter.AcquireAsync(bytes))
         {
@@ -359,7 +371,9 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         WriteResult result = await WriteToAnyNodeAsync(grain => SendWriteAsync(grain, transaction, cancellationToken));
         _copies?.OnWritten(transaction, result, _time.GetElapsedTime(sentAt));
 
-        // The node may have lost the primary. The gateway polls only a few nodes, so it needs a probe to find out.
+        // The write may have failed because the node is cut off from the primary. MembershipWatcher polls only a few
+        // nodes, and may not notice that. So the node is ejected until it passes the watcher's probe. A write that its
+        // client has abandoned says nothing about the node.
         bool hasFailed = result.Outcome is WriteOutcome.Unavailable or WriteOutcome.Unknown;
         if (hasFailed && result.Detail != RefusalText.Abandoned)
         {
@@ -439,7 +453,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
         try
         {
-            return await ReadLocalAsync(node, key);
+            return await ReadLocalOnlyAsync(node, key);
         }
         finally
         {
@@ -447,12 +461,12 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         }
     }
 
-    private async ValueTask<ReadResult> ReadLocalAsync(string? node, string key)
+    private async ValueTask<ReadResult> ReadLocalOnlyAsync(string? node, string key)
     {
         if (node is null)
         {
             BoxedRead? read = await ReadFromAnyNodeAsync(async grain => new BoxedRead(await grain.GetLocalAsync(key)));
-            return read?.Result ?? FailedRead(ReadOutcome.Unavailable, NoAnswerReason);
+            return read?.Result ?? FailedRead(ReadOutcome.Unavailable, NoNodeAnswersReason);
         }
 
         CallResult<ReadResult> reply = await CallNamedNodeAsync(node, grain => grain.GetLocalAsync(key));
@@ -461,7 +475,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             CallOutcome.Replied => reply.Result,
             CallOutcome.NoSuchNode => FailedRead(ReadOutcome.UnknownNode, NoSuchNodeReason(node)),
             CallOutcome.NotSent => FailedRead(ReadOutcome.Unavailable, NotSentReason),
-            _ => FailedRead(ReadOutcome.Unavailable, NoReplyToRead),
+            _ => FailedRead(ReadOutcome.Unavailable, NoReplyToReadReason),
         };
     }
 
@@ -475,10 +489,10 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     )
     {
         int bytes = new Write(key, value, contentType).SizeBytes;
-        return LimitWriteAsync(bytes, PutAsync);
+        return RunWithinWriteLimitAsync(bytes, PutAsync);
 
         ValueTask<WriteResult> PutAsync() =>
-            WriteLocalAsync(node, grain => grain.PutLocalAsync(key, value, contentType));
+            WriteLocalOnlyAsync(node, grain => grain.PutLocalAsync(key, value, contentType));
     }
 
     /// <inheritdoc/>
@@ -486,9 +500,9 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         string? node,
         string key,
         CancellationToken cancellationToken = default
-    ) => WriteLocalAsync(node, grain => grain.DeleteLocalAsync(key));
+    ) => WriteLocalOnlyAsync(node, grain => grain.DeleteLocalAsync(key));
 
-    private async ValueTask<WriteResult> WriteLocalAsync(string? node, Func<INodeGrain, Task<WriteResult>> write)
+    private async ValueTask<WriteResult> WriteLocalOnlyAsync(string? node, Func<INodeGrain, Task<WriteResult>> write)
     {
         if (node is null)
         {
@@ -501,7 +515,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             CallOutcome.Replied => reply.Result,
             CallOutcome.NoSuchNode => FailedWrite(WriteOutcome.UnknownNode),
             CallOutcome.NotSent => FailedWrite(WriteOutcome.Unavailable, NotSentReason),
-            _ => FailedWrite(WriteOutcome.Unknown, NoReplyToWrite),
+            _ => FailedWrite(WriteOutcome.Unknown, NoReplyToWriteReason),
         };
     }
 
@@ -518,7 +532,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
                 grain => grain.GetKeysAsync(after),
                 isFinal: static page => page.Outcome == KeysOutcome.Page
             );
-            return result ?? CreateFailure(KeysOutcome.Unavailable, NoAnswerReason);
+            return result ?? CreateFailure(KeysOutcome.Unavailable, NoNodeAnswersReason);
         }
 
         CallResult<KeysResult> reply = await CallNamedNodeAsync(node, grain => grain.GetKeysAsync(after));
@@ -527,7 +541,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             return CreateFailure(KeysOutcome.UnknownNode, NoSuchNodeReason(node));
         }
 
-        return reply.Result ?? CreateFailure(KeysOutcome.Unavailable, NoReplyToRead);
+        return reply.Result ?? CreateFailure(KeysOutcome.Unavailable, NoReplyToReadReason);
 
         static KeysResult CreateFailure(KeysOutcome outcome, string detail) =>
             new(outcome, Keys: [], Next: null, Node: "", detail);
@@ -623,7 +637,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         {
             CallOutcome.NoSuchNode => new RoleResult(RoleOutcome.UnknownNode, Node: ""),
             CallOutcome.NotSent => new RoleResult(RoleOutcome.Unavailable, Node: "", NotSentReason),
-            _ => new RoleResult(RoleOutcome.Unavailable, Node: "", NoReplyToOperator),
+            _ => new RoleResult(RoleOutcome.Unavailable, Node: "", NoReplyToOperatorReason),
         };
     }
 
@@ -654,7 +668,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         }
         catch (OperatorRefusedException exception)
         {
-            // The operator's request was done already. Only its report is lost, because this node refuses the token.
+            // The operator's request was done already. Only its report is lost, because the node refuses the
+            // operator's access token.
             LogCallFailed(node: null, exception.Message);
         }
     }
@@ -667,7 +682,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     )
         where TResult : class
     {
-        TResult? last = null;
+        TResult? lastResult = null;
         for (int attempt = 0; attempt < MaxReadAttempts; attempt++)
         {
             if (_nodes.Next() is not { } node)
@@ -677,10 +692,10 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
             try
             {
-                last = await CallAsync(node, call, NodePool.ReadTimeout);
-                if (isFinal is null || isFinal(last))
+                lastResult = await CallAsync(node, call, NodePool.ReadTimeout);
+                if (isFinal is null || isFinal(lastResult))
                 {
-                    return last;
+                    return lastResult;
                 }
             }
             catch (Exception exception) when (exception is not OperatorRefusedException)
@@ -689,7 +704,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             }
         }
 
-        return last;
+        return lastResult;
     }
 
     private ValueTask<WriteResult> WriteToAnyNodeAsync(Func<INodeGrain, Task<WriteResult>> write)
@@ -706,6 +721,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         WriteFailureFactory<TResult> createFailure
     )
     {
+        // One attempt for each known node, and one more, because the list can change meanwhile.
         for (int attempt = 0; attempt <= _nodes.All.Count; attempt++)
         {
             if (_nodes.Next() is not { } node)
@@ -724,16 +740,18 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             catch (Exception exception)
             {
                 Eject(node, exception);
-                return createFailure(WriteOutcome.Unknown, node.Name, NoReplyToWrite);
+                return createFailure(WriteOutcome.Unknown, node.Name, NoReplyToWriteReason);
             }
         }
 
-        return createFailure(WriteOutcome.Unavailable, node: "", UnreachableReason);
+        return createFailure(WriteOutcome.Unavailable, node: "", NoNodeReachedReason);
     }
 
-    // Tries another node only if the node is gone, because then nothing was sent. Throws if a node refuses the token.
+    // Tries another node only if the node is gone, because then nothing was sent. Throws OperatorRefusedException if a
+    // node refuses the operator's access token.
     private async ValueTask<RoleResult> SendOperatorCallAsync(Func<INodeGrain, Task<RoleResult>> call)
     {
+        // One attempt for each known node, and one more, because the list can change meanwhile.
         for (int attempt = 0; attempt <= _nodes.All.Count; attempt++)
         {
             if (_nodes.Next() is not { } node)
@@ -752,11 +770,11 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             catch (Exception exception) when (exception is not OperatorRefusedException)
             {
                 Eject(node, exception);
-                return new RoleResult(RoleOutcome.Unavailable, Node: "", NoReplyToOperator);
+                return new RoleResult(RoleOutcome.Unavailable, Node: "", NoReplyToOperatorReason);
             }
         }
 
-        return new RoleResult(RoleOutcome.Unavailable, Node: "", UnreachableReason);
+        return new RoleResult(RoleOutcome.Unavailable, Node: "", NoNodeReachedReason);
     }
 
     private async ValueTask<CallResult<TResult>> CallNamedNodeAsync<TResult>(
@@ -792,7 +810,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         }
     }
 
-    // Completes with the reply, at the timeout, or when the node has died.
+    // Returns the reply. Throws at the timeout, or when the node or a silo that may route the call dies.
+    // NodeNotFoundException means that nothing was sent.
     private Task<TResult> CallAsync<TResult>(ClusterNode node, Func<INodeGrain, Task<TResult>> call, TimeSpan timeout)
     {
         CancellationToken ended = node.Ended;
@@ -813,7 +832,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     private static ConcurrencyLimiter CreateReadLimiter(TimeProvider time) =>
         new(MaxSingleReads, MaxWaitingReads, MaxReadWait, time, TaskCreationOptions.RunContinuationsAsynchronously);
 
-    private static TimeSpan LimitWait(TimeSpan wait) => wait < MaxWait ? wait : MaxWait;
+    private static TimeSpan LimitLongPollWait(TimeSpan wait) => wait < MaxLongPollWait ? wait : MaxLongPollWait;
 
     private static string NoSuchNodeReason(string node) => $"there is no live node named {node}";
 

@@ -6,7 +6,8 @@ namespace Diststore.Gateway;
 
 /// <summary>
 /// One incarnation of a node that the gateway can call. Orleans may route a call through any silo. If that silo or the
-/// node dies, the call never gets a reply. So callers also wait for <see cref="Ended"/>. Thread-safe.
+/// node dies, the call never gets a reply. So callers also wait for <see cref="Ended"/>. A node that fails is
+/// <em>ejected</em>: the gateway avoids it for a while, see <see cref="NodePool"/>. Thread-safe.
 /// </summary>
 [SuppressMessage(
     "Reliability",
@@ -16,14 +17,15 @@ namespace Diststore.Gateway;
 internal sealed class ClusterNode(string name, string incarnation, INodeGrain grain)
 {
     /// <summary>
-    /// Each lost connection begins a new generation of calls. This is the limit of earlier generations that can still
-    /// be cancelled. Older calls end at their timeout.
+    /// The calls that start between two losses of a connection to a silo are one <em>generation</em>, and share one
+    /// cancellation token. This is the limit of earlier generations that can still be cancelled. Older calls end at
+    /// their timeout.
     /// </summary>
     public const int MaxConnectionGenerations = 8;
 
     private readonly Lock _lock = new();
-    private readonly Queue<CancellationTokenSource> _earlierCalls = new(); // guarded by _lock
-    private CancellationTokenSource _currentCalls = new(); // written under _lock
+    private readonly Queue<CancellationTokenSource> _earlierGenerations = new(); // guarded by _lock
+    private CancellationTokenSource _currentGeneration = new(); // written under _lock
 
     private long _ejectedUntil; // a timestamp of NodePool's TimeProvider
     private volatile bool _isLeaving;
@@ -44,14 +46,19 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
         set => _isLeaving = value;
     }
 
-    /// <summary>True if the node stays ejected until it replies to a probe.</summary>
+    /// <summary>
+    /// True if the node stays ejected until it replies to a probe, a test call of <see cref="MembershipWatcher"/>.
+    /// </summary>
     public bool AwaitsProbe
     {
         get => _awaitsProbe;
         set => _awaitsProbe = value;
     }
 
-    /// <summary>The node's id in <see cref="InvalidationNumber"/>, once it has answered a poll of a client.</summary>
+    /// <summary>
+    /// The incarnation id in the <see cref="InvalidationNumber"/> of the node's last reply to a client's poll for
+    /// invalidations; null before that. The gateway uses it to send that client's next poll to the same node.
+    /// </summary>
     public Guid? InvalidationSource
     {
         get => (Guid?)_invalidationSource;
@@ -61,8 +68,10 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
     /// <summary>The timestamp until which the node is ejected.</summary>
     public long EjectedUntil => Volatile.Read(ref _ejectedUntil);
 
-    /// <summary>The token for a call that starts now. It is cancelled when a reply is no longer possible.</summary>
-    public CancellationToken Ended => Volatile.Read(ref _currentCalls).Token;
+    /// <summary>
+    /// The cancellation token for a call that starts now. It is cancelled when a reply is no longer possible.
+    /// </summary>
+    public CancellationToken Ended => Volatile.Read(ref _currentGeneration).Token;
 
     /// <summary>Ejects the node until the timestamp. A longer ejection stays as it is.</summary>
     public void EjectUntil(long timestamp)
@@ -93,27 +102,30 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
     {
         lock (_lock)
         {
-            if (_currentCalls.IsCancellationRequested)
+            if (_currentGeneration.IsCancellationRequested)
             {
                 return;
             }
 
-            if (_earlierCalls.Count == MaxConnectionGenerations)
+            if (_earlierGenerations.Count == MaxConnectionGenerations)
             {
-                _earlierCalls.Dequeue();
+                _earlierGenerations.Dequeue();
             }
 
-            _earlierCalls.Enqueue(_currentCalls);
-            Volatile.Write(ref _currentCalls, new CancellationTokenSource());
+            _earlierGenerations.Enqueue(_currentGeneration);
+            Volatile.Write(ref _currentGeneration, new CancellationTokenSource());
         }
     }
 
-    /// <summary>Ends the calls from before the last lost connection. Call it when that silo is dead.</summary>
+    /// <summary>
+    /// Ends the calls that started before the last lost connection. Call it when a silo has died, because they may have
+    /// been routed through it.
+    /// </summary>
     public void EndEarlierCalls()
     {
         lock (_lock)
         {
-            while (_earlierCalls.TryDequeue(out CancellationTokenSource? calls))
+            while (_earlierGenerations.TryDequeue(out CancellationTokenSource? calls))
             {
                 // Asynchronous, so that the callers do not continue under this lock.
                 _ = calls.CancelAsync();
@@ -127,7 +139,7 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
         EndEarlierCalls();
         lock (_lock)
         {
-            _ = _currentCalls.CancelAsync();
+            _ = _currentGeneration.CancelAsync();
         }
     }
 }

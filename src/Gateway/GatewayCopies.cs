@@ -7,7 +7,7 @@ using Diststore.Gateway.Settings;
 
 namespace Diststore.Gateway;
 
-/// <summary>The copies of a gateway.</summary>
+/// <summary>A gateway's local cache, with the settings that reads from it need.</summary>
 /// <param name="Cache">The copies; <see langword="null"/> if the gateway keeps none.</param>
 /// <param name="Name">The gateway's name.</param>
 /// <param name="MaxStaleness">The default staleness bound of reads.</param>

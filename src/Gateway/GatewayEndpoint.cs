@@ -3,7 +3,10 @@ using System.Net;
 
 namespace Diststore.Gateway;
 
-/// <summary>The gateway endpoint of a silo from the settings. A name is resolved again for each connection.</summary>
+/// <summary>
+/// The address at which a node accepts connections of gateways, as the setting <c>Cluster:Join</c> gives it. A host
+/// name is kept unresolved, because its addresses can change.
+/// </summary>
 /// <param name="Host">An IP address or a host name.</param>
 /// <param name="Port">The port, 1 to 65535.</param>
 internal sealed record GatewayEndpoint(string Host, int Port)

@@ -5,12 +5,13 @@ using Orleans.Messaging;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// Resolves the silos' gateway endpoints from a list of names. Orleans reads them before it connects and then once per
-/// period. The result has all addresses of a name, IPv4 first. Thread-safe.
+/// Resolves the host names of the nodes that the gateway connects to. Orleans calls these addresses "gateways", and
+/// reads them before it connects and then once per period. The result has all addresses of a name, IPv4 first.
+/// Thread-safe.
 /// </summary>
 /// <param name="endpoints">The names or addresses.</param>
 /// <param name="lookUp">Resolves a name.</param>
-/// <param name="period">The refresh period of Orleans.</param>
+/// <param name="period">The time after which Orleans reads the addresses again.</param>
 /// <param name="time">The clock.</param>
 internal sealed class GatewayEndpoints(
     IReadOnlyList<GatewayEndpoint> endpoints,
@@ -28,7 +29,8 @@ internal sealed class GatewayEndpoints(
     /// <summary>The timeout for resolving a name. Afterwards its previous addresses are used.</summary>
     public static readonly TimeSpan LookUpTimeout = TimeSpan.FromSeconds(2);
 
-    // Both have the same indexes as endpoints. The addresses of a name are replaced as a whole, and never modified.
+    // For endpoints[i], _addresses[i] has the addresses that were last resolved, and _problems[i] the error of the last
+    // look-up. The addresses of a name are replaced as a whole and never modified, so readers need no lock.
     private readonly IPAddress[]?[] _addresses = new IPAddress[endpoints.Count][];
     private readonly string?[] _problems = new string?[endpoints.Count];
 

@@ -62,7 +62,8 @@ internal static class GatewayHostFactory
     private static ClusterDiststore GetCluster(IServiceProvider services) =>
         services.GetRequiredService<ClusterDiststore>();
 
-    // The nodes check the token of an administrative request again, so the gateway sends it with its calls.
+    // The nodes check the operator's access token of an administrative request again. So the gateway sends it with the
+    // grain calls that it makes for the request.
     private static Task ForwardOperatorToken(HttpContext context, RequestDelegate next)
     {
         HttpRequest request = context.Request;
@@ -72,7 +73,8 @@ internal static class GatewayHostFactory
         return isAdministrative ? ServeWithTokenAsync(context, next) : next(context);
     }
 
-    // The token is an async-local value. An async method removes it when it returns, so later requests do not get it.
+    // OperatorToken.Attach stores the access token in an async-local value. This method has to be async: such a value
+    // is reset when an async method returns, so later requests do not inherit the token.
     private static async Task ServeWithTokenAsync(HttpContext context, RequestDelegate next)
     {
         OperatorToken.Attach(context.Request.Headers.Authorization);

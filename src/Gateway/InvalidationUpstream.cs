@@ -2,25 +2,28 @@ using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Gateway;
 
-/// <summary>Polls one node for invalidations until it fails, then another one. Not thread-safe.</summary>
+/// <summary>
+/// The source of invalidations for the gateway's local cache. Polls the same node until that fails, and then another
+/// one. Not thread-safe.
+/// </summary>
 internal sealed partial class InvalidationUpstream(
     NodePool nodes,
     TimeProvider time,
     ILogger<InvalidationUpstream> logger
 )
 {
-    private ClusterNode? _node;
+    private ClusterNode? _polledNode;
     private string? _lastLoggedNode;
 
     /// <summary>Polls the node. Returns null if that failed; the next call uses another node.</summary>
     public async Task<GatewayInvalidationReply?> PollAsync(GatewayInvalidationRequest request, TimeSpan timeout)
     {
-        if (_node is null || !IsUsable(_node))
+        if (_polledNode is null || !IsUsable(_polledNode))
         {
-            _node = nodes.Next();
+            _polledNode = nodes.Next();
         }
 
-        if (_node is not { } node)
+        if (_polledNode is not { } node)
         {
             return null;
         }
@@ -31,7 +34,7 @@ internal sealed partial class InvalidationUpstream(
             GatewayInvalidationReply? reply = await poll.WaitAsync(timeout, time, node.Ended);
             if (reply is not null)
             {
-                LogIfChanged(node.Name);
+                LogIfNodeChanged(node.Name);
                 return reply;
             }
         }
@@ -41,14 +44,14 @@ internal sealed partial class InvalidationUpstream(
             LogPollFailed(node.Name, exception.Message);
         }
 
-        _node = null;
+        _polledNode = null;
         return null;
     }
 
     private bool IsUsable(ClusterNode node) =>
         !node.IsLeaving && !node.IsEjected(time.GetTimestamp()) && nodes.All.Contains(node);
 
-    private void LogIfChanged(string node)
+    private void LogIfNodeChanged(string node)
     {
         if (node != _lastLoggedNode)
         {

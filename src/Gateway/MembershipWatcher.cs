@@ -3,8 +3,10 @@ using Diststore.Contracts;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// Keeps the list of live nodes up to date by long polling. So the gateway learns of a death one round trip after it
-/// was declared. It polls several nodes at the same time, because one of them may be the dead one.
+/// Keeps the list of live nodes up to date by long polling. So the gateway learns of a node's death one round trip
+/// after the cluster has declared it. It polls several nodes at the same time, because one of them may be the dead one.
+/// It also <em>probes</em> the nodes that <see cref="NodePool"/> has ejected: it polls them without a wait, to see
+/// whether they are usable again.
 /// </summary>
 /// <param name="nodes">The nodes to poll, and to update.</param>
 /// <param name="endpoints">Describes the endpoints of the cluster, for log messages.</param>
@@ -17,22 +19,26 @@ internal sealed partial class MembershipWatcher(
     ILogger<MembershipWatcher> logger
 )
 {
-    /// <summary>The number of nodes that are polled at the same time. All but one of them may die together.</summary>
+    /// <summary>
+    /// The number of nodes that are polled at the same time. If all but one of them die together, the last one still
+    /// reports it.
+    /// </summary>
     public const int MaxPolls = 3;
 
     /// <summary>The time that a node waits for a change before it replies.</summary>
     public static readonly TimeSpan LongPollWait = TimeSpan.FromSeconds(0.5);
 
-    /// <summary>The timeout of a poll, including that wait.</summary>
+    /// <summary>The timeout of a poll, including <see cref="LongPollWait"/>.</summary>
     public static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
 
     /// <summary>The pause between two probes of the ejected nodes.</summary>
     public static readonly TimeSpan ProbePause = TimeSpan.FromMilliseconds(250);
 
-    private static readonly TimeSpan PauseAfterFailure = TimeSpan.FromMilliseconds(50);
+    // The pause after a failed poll of a node, and between two checks whether the registry has to be asked.
+    private static readonly TimeSpan LoopPause = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan SilenceBeforeAskingRegistry = TimeSpan.FromSeconds(1);
 
-    private readonly HashSet<ClusterNode> _polled = []; // guarded by itself
+    private readonly HashSet<ClusterNode> _polledNodes = []; // guarded by itself
 
     /// <summary>Polls until <paramref name="stopping"/> is cancelled.</summary>
     /// <exception cref="OperationCanceledException">The gateway is stopping.</exception>
@@ -43,8 +49,9 @@ internal sealed partial class MembershipWatcher(
             .. Enumerable.Range(0, MaxPolls).Select(_ => PollNodesAsync(stopping)),
         ]);
 
-    // Orleans routes all calls for a node through one silo. If the link between them is cut, the node stays a member
-    // and never replies. Without probes, requests of clients would try it after each ejection, and time out.
+    // Orleans routes all calls for a node through one silo. If the network between that silo and the node is cut, the
+    // node stays a member but never replies. Without probes, requests of clients would try it whenever its ejection
+    // ends, and time out.
     private async Task ProbeEjectedAsync(CancellationToken stopping)
     {
         while (true)
@@ -58,12 +65,14 @@ internal sealed partial class MembershipWatcher(
 
     private async Task ProbeAsync(ClusterNode node, CancellationToken stopping)
     {
+        // Keeps the node ejected during the probe, even if its ejection time ends meanwhile.
         node.AwaitsProbe = true;
         bool isUsable = await PollNodeAsync(node, wait: TimeSpan.Zero, stopping);
         node.AwaitsProbe = !isUsable;
     }
 
-    // The registry provides the first nodes, and new ones if no known node replies.
+    // The registry provides the first nodes, and new ones if no known node replies. This loop also logs when the
+    // gateway loses the cluster and finds it again.
     private async Task PollRegistryAsync(IMembersGrain registry, CancellationToken stopping)
     {
         string? previousProblem = nodes.NotReadyReason;
@@ -82,10 +91,10 @@ internal sealed partial class MembershipWatcher(
             previousProblem = problem;
             if (nodes.All.Count == 0 || nodes.TimeSinceUpdate > SilenceBeforeAskingRegistry)
             {
-                await TryUpdateAsync("the registry", registry.GetMembersAsync, stopping);
+                await UpdateAndCheckSourceAsync("the registry", registry.GetMembersAsync, stopping);
             }
 
-            await Task.Delay(PauseAfterFailure, time, stopping);
+            await Task.Delay(LoopPause, time, stopping);
         }
     }
 
@@ -106,7 +115,7 @@ internal sealed partial class MembershipWatcher(
                 nodes.Eject(node);
             }
 
-            await Task.Delay(PauseAfterFailure, time, stopping);
+            await Task.Delay(LoopPause, time, stopping);
         }
     }
 
@@ -114,7 +123,7 @@ internal sealed partial class MembershipWatcher(
     private ClusterNode? ChooseNode(ClusterNode? previous)
     {
         long now = time.GetTimestamp();
-        lock (_polled)
+        lock (_polledNodes)
         {
             if (previous is not null)
             {
@@ -124,18 +133,18 @@ internal sealed partial class MembershipWatcher(
                     return previous;
                 }
 
-                _polled.Remove(previous);
+                _polledNodes.Remove(previous);
             }
 
             // Nodes that are leaving come last. Before them come ejected nodes, by the end of their ejection.
-            IEnumerable<ClusterNode> candidates = nodes.All.Where(node => !_polled.Contains(node));
+            IEnumerable<ClusterNode> candidates = nodes.All.Where(node => !_polledNodes.Contains(node));
             ClusterNode? next = candidates
                 .OrderBy(static node => node.IsLeaving)
                 .ThenBy(node => node.IsEjected(now) ? node.EjectedUntil : 0)
                 .FirstOrDefault();
             if (next is not null)
             {
-                _polled.Add(next);
+                _polledNodes.Add(next);
             }
 
             return next;
@@ -143,10 +152,11 @@ internal sealed partial class MembershipWatcher(
     }
 
     private Task<bool> PollNodeAsync(ClusterNode node, TimeSpan wait, CancellationToken stopping) =>
-        TryUpdateAsync(node.Name, () => node.Grain.WaitForMembersAsync(nodes.Version, wait), stopping);
+        UpdateAndCheckSourceAsync(node.Name, () => node.Grain.WaitForMembersAsync(nodes.Version, wait), stopping);
 
-    // Returns false if the node did not reply, or if it is cut off from the primary.
-    private async Task<bool> TryUpdateAsync(string node, Func<Task<MemberList>> read, CancellationToken stopping)
+    // Reads a member list from a node or the registry, and updates the pool with it. Returns false if that source did
+    // not reply, or if it is cut off from the primary.
+    private async Task<bool> UpdateAndCheckSourceAsync(string sourceName, Func<Task<MemberList>> read, CancellationToken stopping)
     {
         try
         {
@@ -155,7 +165,7 @@ internal sealed partial class MembershipWatcher(
         }
         catch (Exception exception) when (!stopping.IsCancellationRequested)
         {
-            LogReadFailed(node, exception.Message);
+            LogReadFailed(sourceName, exception.Message);
             return false;
         }
     }

@@ -5,8 +5,8 @@ namespace Diststore.Gateway;
 
 /// <summary>
 /// The live nodes of the cluster, used round-robin. A node that fails is <em>ejected</em>: for a while it gets requests
-/// only if no other node is usable. The list stays if no node replies, because trying a dead node is better than trying
-/// none. If a node dies, the pool ends the calls to it. Thread-safe.
+/// only if no other node is usable. If no node replies, the pool keeps its last list of nodes, because trying a dead
+/// node is better than trying none. If a node dies, the pool ends the calls to it. Thread-safe.
 /// </summary>
 internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logger)
 {
@@ -23,31 +23,33 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     public static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// The time after an update in which lists with a lower version are ignored. Later, such a list means that the
-    /// entire cluster has restarted.
+    /// The time after an update in which member lists with a lower membership version are ignored as late replies.
+    /// After this time such a list is accepted, because it means that the entire cluster has restarted and counts its
+    /// versions anew.
     /// </summary>
     public static readonly TimeSpan OldListTime = TimeSpan.FromSeconds(3);
 
     private static readonly TimeSpan SilenceBeforeNotReady = TimeSpan.FromSeconds(3);
 
-    // A report that a node reaches the primary counts for this time. A polled node replies more often than that.
-    private static readonly TimeSpan PrimaryReachedTime = TimeSpan.FromSeconds(1.5);
+    // After a node has reported that it reaches the primary, the pool assumes for this time that some node does. The
+    // nodes that MembershipWatcher polls reply more often, so the assumption holds as long as one of them reports it.
+    private static readonly TimeSpan PrimaryReportLifetime = TimeSpan.FromSeconds(1.5);
 
-    private readonly Lock _updating = new();
+    private readonly Lock _updateLock = new();
     private volatile ClusterNode[] _nodes = [];
-    private volatile Availability _availability = Availability.Joined; // written under _updating
-    private volatile Func<string, INodeGrain>? _grains; // set when connected, before _nodes
-    private long _version; // written under _updating
-    private long _updatedAt; // written under _updating
-    private long? _primaryReachedAt; // when a node last reported that it reaches the primary; guarded by _updating
+    private volatile Availability _availability = Availability.Joined; // written under _updateLock
+    private volatile Func<string, INodeGrain>? _getGrain; // set when connected, before _nodes
+    private long _membershipVersion; // written under _updateLock
+    private long _updatedAt; // written under _updateLock
+    private long? _primaryReachedAt; // when a node last reported that it reaches the primary; guarded by _updateLock
     private uint _roundRobinCounter;
-    private long _diedAt; // when a node last died without an orderly stop; 0 if never
+    private long _lastDeathAt; // when a node last died without an orderly stop; 0 if never
 
     /// <summary>All live nodes, ordered by name.</summary>
     public IReadOnlyList<ClusterNode> All => _nodes;
 
     /// <summary>The membership version of the list.</summary>
-    public long Version => Volatile.Read(ref _version);
+    public long Version => Volatile.Read(ref _membershipVersion);
 
     /// <summary>The time since the last update.</summary>
     public TimeSpan TimeSinceUpdate => time.GetElapsedTime(Volatile.Read(ref _updatedAt));
@@ -57,7 +59,7 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     {
         get
         {
-            if (_grains is null)
+            if (_getGrain is null)
             {
                 return "the gateway has not yet found the cluster";
             }
@@ -74,10 +76,15 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     /// <summary>The cluster's ability to acknowledge writes, according to the last update.</summary>
     public Availability Availability => NotReadyReason is { } reason ? Availability.Unreachable(reason) : _availability;
 
-    /// <summary>Sets the connection to the cluster.</summary>
-    public void Connect(Func<string, INodeGrain> grains) => _grains = grains;
+    /// <summary>
+    /// Marks the gateway as connected, and sets the function that returns a node's grain by its name.
+    /// </summary>
+    public void Connect(Func<string, INodeGrain> getGrain) => _getGrain = getGrain;
 
-    /// <summary>Returns the next node, or null if none is known.</summary>
+    /// <summary>
+    /// Returns the next node that is neither ejected nor leaving, or any node if all are. Returns null if none is
+    /// known.
+    /// </summary>
     public ClusterNode? Next()
     {
         ClusterNode[] nodes = _nodes;
@@ -105,33 +112,34 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     /// </summary>
     public ClusterNode? Named(string name)
     {
-        if (_grains is not { } grains)
+        if (_getGrain is not { } getGrain)
         {
             return null;
         }
 
         ClusterNode? listed = Array.Find(_nodes, node => node.Name == name);
-        return listed ?? new ClusterNode(name, incarnation: "", grains(name));
+        return listed ?? new ClusterNode(name, incarnation: "", getGrain(name));
     }
 
     /// <summary>Ejects a node that did not reply, or that has stopped.</summary>
     public void Eject(ClusterNode node, bool isGone = false)
     {
         TimeSpan duration = isGone ? GoneTime : EjectionTime;
-        long ticks = (long)(duration.TotalSeconds * time.TimestampFrequency);
-        node.EjectUntil(time.GetTimestamp() + ticks);
+        long durationInTimestampUnits = (long)(duration.TotalSeconds * time.TimestampFrequency);
+        node.EjectUntil(time.GetTimestamp() + durationInTimestampUnits);
     }
 
     /// <summary>
-    /// Handles the loss of a connection to some silo. Calls that may have been routed through it end as soon as a node
-    /// is declared dead. A stalled silo can be declared dead before it loses its connection. So if a node has died
-    /// within the last <see cref="CallTimeout"/>, these calls end now.
+    /// Handles the loss of a connection to some silo. Earlier calls may have been routed through that silo. Usually
+    /// they end later, when <see cref="Update"/> finds that a node has died. But a stalled silo can be declared dead
+    /// before it loses its connection. So if a node has died within the last <see cref="CallTimeout"/>, these calls end
+    /// now.
     /// </summary>
     public void OnConnectionLost()
     {
         ClusterNode[] nodes = _nodes;
         Array.ForEach(nodes, static node => node.OnConnectionLost());
-        long diedAt = Interlocked.Read(ref _diedAt);
+        long diedAt = Interlocked.Read(ref _lastDeathAt);
         if (diedAt != 0 && time.GetElapsedTime(diedAt) < CallTimeout)
         {
             Array.ForEach(nodes, static node => node.EndEarlierCalls());
@@ -139,12 +147,13 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     }
 
     /// <summary>
-    /// Updates the pool with a list from a node or from the registry. Returns false if that node has lost the primary
-    /// while another one reaches it. Requests should avoid such a node, because they would only wait there.
+    /// Updates the pool with a member list from a node or from the registry. The result says whether the sender is
+    /// usable, and not whether the list was taken. It is false only if the sender has lost the primary while another
+    /// node reaches it. Requests should avoid such a node, because they would only wait there.
     /// </summary>
     public bool Update(MemberList list)
     {
-        lock (_updating)
+        lock (_updateLock)
         {
             long now = time.GetTimestamp();
             bool hasLostPrimary = list.Availability is { HasLostPrimary: true };
@@ -153,18 +162,18 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
                 return false;
             }
 
-            if (_grains is not { } grains)
+            if (_getGrain is not { } getGrain)
             {
                 return true;
             }
 
-            bool isOutdated = list.Version < _version && TimeSinceUpdate < OldListTime;
-            if (isOutdated)
+            bool isLateReply = list.Version < _membershipVersion && TimeSinceUpdate < OldListTime;
+            if (isLateReply)
             {
                 return true;
             }
 
-            Volatile.Write(ref _version, list.Version);
+            Volatile.Write(ref _membershipVersion, list.Version);
             Volatile.Write(ref _updatedAt, now);
             _availability = list.Availability ?? _availability;
             if (list.Availability is { HasLostPrimary: false })
@@ -174,7 +183,7 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
 
             if (list.Members.Length > 0)
             {
-                ReplaceNodes(list.Members, grains);
+                ReplaceNodes(list.Members, getGrain);
             }
 
             return true;
@@ -182,16 +191,16 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     }
 
     private bool WasPrimaryReachedRecently(long now) =>
-        _primaryReachedAt is { } reachedAt && time.GetElapsedTime(reachedAt, now) < PrimaryReachedTime;
+        _primaryReachedAt is { } reachedAt && time.GetElapsedTime(reachedAt, now) < PrimaryReportLifetime;
 
-    private void ReplaceNodes(Member[] members, Func<string, INodeGrain> grains)
+    private void ReplaceNodes(Member[] members, Func<string, INodeGrain> getGrain)
     {
         ClusterNode[] before = _nodes;
         var after = new List<ClusterNode>();
         foreach (Member member in members.OrderBy(static member => member.Name, StringComparer.Ordinal))
         {
             ClusterNode? node = Array.Find(before, IsSameIncarnation);
-            node ??= new ClusterNode(member.Name, member.Incarnation, grains(member.Name));
+            node ??= new ClusterNode(member.Name, member.Incarnation, getGrain(member.Name));
             node.IsLeaving = member.IsLeaving;
             after.Add(node);
 
@@ -209,12 +218,15 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
         ClusterNode[] gone = [.. before.Except(after)];
         Array.ForEach(gone, static node => node.EndAllCalls());
 
-        // A node that died may have lost calls that it routed to other nodes. After an orderly stop, none are lost.
+        // A node that died may have been routing calls to other nodes, and those calls get no reply. A node that stops
+        // in order loses no calls.
         bool hasAnyDied = gone.Any(static node => !node.IsLeaving);
         if (hasAnyDied)
         {
-            // Set this first, so that either this method or OnConnectionLost ends the calls.
-            Interlocked.Exchange(ref _diedAt, time.GetTimestamp());
+            // OnConnectionLost may run concurrently: it begins a new generation of calls, and then reads _lastDeathAt.
+            // The time is set before the calls are ended here, so at least one of the two methods ends the old
+            // generation.
+            Interlocked.Exchange(ref _lastDeathAt, time.GetTimestamp());
             after.ForEach(static node => node.EndEarlierCalls());
         }
     }

@@ -4,11 +4,12 @@ using Diststore.Gateway.Settings;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// Warns if this gateway requires no tokens although nodes of the cluster do. Asks once, when the first node answers.
+/// Warns if this gateway is <em>open</em>: it requires no access token from clients, although nodes of the cluster do.
+/// Checks once, as soon as a node returns the cluster's status.
 /// </summary>
 internal sealed partial class OpenGatewayCheck(
     GatewaySettings settings,
-    ClusterDiststore store,
+    ClusterDiststore cluster,
     TimeProvider time,
     ILogger<OpenGatewayCheck> logger
 ) : BackgroundService
@@ -18,23 +19,23 @@ internal sealed partial class OpenGatewayCheck(
     /// <summary>Returns the problem of a gateway that is more open than its nodes, or null.</summary>
     public static string? FindProblem(GatewaySettings settings, ClusterStatus status)
     {
-        string[] names = [.. status.Nodes.Where(static node => node.RequiresToken).Select(static node => node.Name)];
-        if (settings.HasTokens || names.Length == 0)
+        string[] nodesWithTokens = [.. status.Nodes.Where(static node => node.RequiresToken).Select(static node => node.Name)];
+        if (settings.HasTokens || nodesWithTokens.Length == 0)
         {
             return null;
         }
 
-        return $"it requires no token, but these nodes do: {string.Join(", ", names)}";
+        return $"it requires no token, but these nodes do: {string.Join(", ", nodesWithTokens)}";
     }
 
     /// <inheritdoc/>
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        ClusterStatus status = await store.GetStatusAsync(stoppingToken);
+        ClusterStatus status = await cluster.GetStatusAsync(stoppingToken);
         while (status.Nodes.Length == 0)
         {
             await Task.Delay(RetryPeriod, time, stoppingToken);
-            status = await store.GetStatusAsync(stoppingToken);
+            status = await cluster.GetStatusAsync(stoppingToken);
         }
 
         if (FindProblem(settings, status) is { } problem)

@@ -17,11 +17,14 @@ if (arguments.Action is not (null or ParseErrorAction))
     return arguments.Invoke(); // --help or --version
 }
 
+// A setting of the whole process, which has to precede the first socket.
 SocketCompletions.RunInline();
 using Meter version = ProductVersion.CreateMeter();
 try
 {
     (GatewaySettings settings, IConfiguration configuration, string? warning) = command.Read(arguments);
+
+    // This option only prints the gateway's name and URL, and starts nothing.
     if (arguments.GetValue(command.Where))
     {
         Console.WriteLine(settings.NameAndUrl);
@@ -30,7 +33,7 @@ try
 
     using var log = new ConsoleLog(configuration);
     await using WebApplication app = GatewayHostFactory.Build(settings, configuration, log);
-    using PosixSignalRegistration hangUp = StopWhenTerminalCloses(app);
+    using PosixSignalRegistration hangUpHandler = StopWhenTerminalCloses(app);
     await StartAsync(app, settings);
     log.PrintBanner(Banner(app, settings, warning));
     await RunUntilStoppedAsync(app);
@@ -62,8 +65,9 @@ static async Task StartAsync(WebApplication app, GatewaySettings settings)
     }
     catch (Exception exception) when (exception is IOException or SocketException)
     {
-        const string Names = "Diststore:Node:Address, Diststore:Http:Port, Diststore:Https:Port, Diststore:Redis:Port";
-        throw new ConfigurationException($"cannot listen on {settings.Url} ({Names}): {exception.Message}");
+        const string SettingNames =
+            "Diststore:Node:Address, Diststore:Http:Port, Diststore:Https:Port, Diststore:Redis:Port";
+        throw new ConfigurationException($"cannot listen on {settings.Url} ({SettingNames}): {exception.Message}");
     }
 }
 
@@ -77,12 +81,12 @@ static string Banner(WebApplication app, GatewaySettings settings, string? warni
     return warning is null ? banner : $"{banner}\nWarning: {warning}";
 }
 
-// Reports the gateway's state to systemd meanwhile.
+// Waits until the gateway stops, and reports its state to systemd until then.
 static async Task RunUntilStoppedAsync(WebApplication app)
 {
-    var store = app.Services.GetRequiredService<ClusterDiststore>();
+    var cluster = app.Services.GetRequiredService<ClusterDiststore>();
     Task report = ServiceReport.RunAsync(
-        () => ServiceState.Of(store.NotReadyReason, store.Availability.Reason),
+        () => ServiceState.Of(cluster.NotReadyReason, cluster.Availability.Reason),
         CheckThreadPoolAsync,
         TimeProvider.System,
         app.Lifetime.ApplicationStopping

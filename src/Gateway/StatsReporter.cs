@@ -13,6 +13,7 @@ internal sealed partial class StatsReporter(
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
 
+    // Identifies this start of the gateway in its reports.
     private readonly Guid _id = Guid.NewGuid();
 
     /// <summary>Reports until <paramref name="stopping"/> is cancelled.</summary>
@@ -35,7 +36,7 @@ internal sealed partial class StatsReporter(
     {
         try
         {
-            ProcessStats report = stats.Read(withKeys: true);
+            ProcessStats report = stats.Read(withKeys: true); // with the hot keys
             await node.Grain.ReportStatsAsync(_id, report).WaitAsync(ReplyTimeout, time, stopping);
         }
         catch (Exception exception) when (!stopping.IsCancellationRequested)

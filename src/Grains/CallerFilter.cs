@@ -9,17 +9,19 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Grains;
 
-/// <summary>Returns whether an <c>Authorization</c> header has the token of an administrator of this node.</summary>
+/// <summary>
+/// Returns whether an <c>Authorization</c> header has a bearer token that this node accepts as an administrator's.
+/// </summary>
 public delegate bool OperatorCheck(string? authorization);
 
 /// <summary>
 /// Decides which caller may call which grain method. A gateway may call only the interfaces for gateways, and needs an
-/// administrator's token for an operator's call. A node may call every method, but only the registry may announce a
-/// view.
+/// administrator's bearer token for a method with <see cref="OperatorCallAttribute"/>. A node may call every method,
+/// but only the registry may announce a view.
 /// </summary>
 /// <remarks>
 /// The sender writes its own id into each message, so a forged message can pass this filter. The main protection is the
-/// handshake, which accepts a connection only if the other side has the key for that port.
+/// handshake, which accepts a connection only if the other side has the secret key for that port.
 /// </remarks>
 internal sealed partial class CallerFilter(
     NodeSettings node,
@@ -48,7 +50,8 @@ internal sealed partial class CallerFilter(
     /// <summary>Passes a call on, or refuses it.</summary>
     public Task Invoke(IIncomingGrainCallContext context)
     {
-        // Take the token out of every call. Otherwise the calls that this one makes would pass it on.
+        // The bearer token travels in Orleans' request context. Take removes it from there, for every call. Otherwise
+        // the called grain would pass it on with the calls that it makes itself.
         string? authorization = OperatorToken.Take();
         bool isGateway = IsGateway(context.SourceId);
         bool mayCall = isGateway ? MayGatewayCall(context) : MayNodeCall(context);
@@ -79,7 +82,8 @@ internal sealed partial class CallerFilter(
 
     private static bool MayGatewayCall(IIncomingGrainCallContext context)
     {
-        // A relay implements INamedNode, which is for gateways too. But only nodes may use a relay.
+        // RelayGrain implements INamedNode, an interface that gateways may call on other grains. But only nodes may use
+        // a relay.
         if (context.Grain is RelayGrain)
         {
             return false;
@@ -102,7 +106,7 @@ internal sealed partial class CallerFilter(
     private static bool IsGatewayInterface(Type type) =>
         type == typeof(INodeGrain) || type == typeof(INamedNode) || type == typeof(IMembersGrain);
 
-    // Orleans itself calls these from a client.
+    // A gateway is an Orleans client, and Orleans itself calls these interfaces from every client.
     private static bool IsOrleansClientInterface(Type type) =>
         type.FullName == OrleansInternals.ManifestInterface
         || type.FullName == OrleansInternals.CancellationInterface

@@ -8,7 +8,8 @@ namespace Diststore.Grains;
 /// <param name="self">The name of this node.</param>
 public sealed class ClusterMembers(IClusterMembershipService membership, ILocalSiloDetails local, string self)
 {
-    private volatile MemberSet? _current; // of the latest snapshot; a race only creates it twice
+    // Built from the latest membership snapshot. If two threads race, both build it, which is harmless.
+    private volatile MemberSet? _current;
 
     /// <summary>The current live nodes.</summary>
     public MemberSet Current
@@ -27,7 +28,10 @@ public sealed class ClusterMembers(IClusterMembershipService membership, ILocalS
         }
     }
 
-    /// <summary>Returns the members for clients. Nodes with the same membership version return the same list.</summary>
+    /// <summary>
+    /// Returns the members for gateways, including those that are leaving. Nodes with the same membership version
+    /// return the same list.
+    /// </summary>
     public MemberList List()
     {
         ClusterMembershipSnapshot snapshot = membership.CurrentSnapshot;
@@ -39,11 +43,12 @@ public sealed class ClusterMembers(IClusterMembershipService membership, ILocalS
     }
 
     /// <summary>
-    /// Returns the members after a change since the version <paramref name="known"/>, or after a timeout.
+    /// Returns the members as soon as the membership version is above <paramref name="knownVersion"/>, or after the
+    /// timeout.
     /// </summary>
-    public async Task<MemberList> WaitAsync(long known, TimeSpan timeout)
+    public async Task<MemberList> WaitAsync(long knownVersion, TimeSpan timeout)
     {
-        if (membership.CurrentSnapshot.Version.Value <= known && timeout > TimeSpan.Zero)
+        if (membership.CurrentSnapshot.Version.Value <= knownVersion && timeout > TimeSpan.Zero)
         {
             TimeSpan wait = timeout < INodeGrain.MaxMembersWait ? timeout : INodeGrain.MaxMembersWait;
             using var deadline = new CancellationTokenSource(wait);
@@ -53,7 +58,7 @@ public sealed class ClusterMembers(IClusterMembershipService membership, ILocalS
                     ClusterMembershipSnapshot snapshot in membership.MembershipUpdates.WithCancellation(deadline.Token)
                 )
                 {
-                    if (snapshot.Version.Value > known)
+                    if (snapshot.Version.Value > knownVersion)
                     {
                         break;
                     }
@@ -68,7 +73,8 @@ public sealed class ClusterMembers(IClusterMembershipService membership, ILocalS
         return List();
     }
 
-    // Chooses one of the silos that have the same name: an active one if possible, and then by precedence.
+    // Chooses one of the silos that have the same name: an active one if possible. Among equals,
+    // MemberSet.HasPrecedenceOver decides.
     private static Member ChooseMember(IEnumerable<ClusterMember> silos)
     {
         ClusterMember chosen = silos

@@ -16,14 +16,14 @@ namespace Diststore.Grains;
 /// <param name="members">The live nodes.</param>
 /// <param name="time">The clock.</param>
 /// <param name="logger">The log.</param>
-/// <param name="requests">The requests of this node's clients.</param>
+/// <param name="requestStats">Measures the requests of this node's clients.</param>
 internal sealed partial class ClusterMonitor(
     Node self,
     IGrainFactory grains,
     ClusterMembers members,
     TimeProvider time,
     ILogger<ClusterMonitor> logger,
-    IRequestStats requests
+    IRequestStats requestStats
 ) : IClusterStats
 {
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
@@ -34,7 +34,7 @@ internal sealed partial class ClusterMonitor(
     /// <inheritdoc/>
     public async Task<ClusterStats> GetStatsAsync()
     {
-        NodeReply[] nodes = await AskNodesAsync(withKeys: false);
+        NodeReply[] nodes = await AskNodesAsync(withHotKeys: false);
         IEnumerable<MemberStats> gateways = GatewaysOf(nodes)
             .Select(static gateway => new MemberStats(gateway, IsGateway: true, IsReachable: true));
         return new ClusterStats(self.Name, [.. nodes.Select(ToMemberStats), .. gateways]);
@@ -43,13 +43,15 @@ internal sealed partial class ClusterMonitor(
     /// <inheritdoc/>
     public async Task<HotKeys> GetHotKeysAsync()
     {
-        NodeReply[] nodes = await AskNodesAsync(withKeys: true);
+        NodeReply[] nodes = await AskNodesAsync(withHotKeys: true);
         NodeReply[] reachable = [.. nodes.Where(static node => node.Stats is not null)];
         ProcessStats[] processes = [.. reachable.Select(static node => node.Stats!.Stats), .. GatewaysOf(nodes)];
         KeyStats[] ranking = HotKeyRanking.Merge(processes);
 
         string[] keys = [.. ranking.Select(static key => key.Key)];
         HeldKeys[] held = await Task.WhenAll(reachable.Select(node => AskWhichKeysAreHeldAsync(node.Name, keys)));
+
+        // For each key of the ranking, the names of the nodes that hold it.
         string[][] holders = [.. Enumerable.Range(0, keys.Length).Select(index => HoldersOf(index, held))];
         HotKey[] hotKeys =
         [
@@ -57,19 +59,21 @@ internal sealed partial class ClusterMonitor(
         ];
 
         int[] holderCounts = [.. holders.Select(static names => names.Length)];
-        long allKeys = nodes.Max(static node => node.Stats is { Role: NodeRole.Primary } primary ? primary.Keys : 0);
-        long allHeld = nodes.Sum(static node => node.Stats?.Keys ?? 0);
-        RankHolders[] ranks = HotKeyRanking.Rank(holderCounts, allKeys, allHeld);
+
+        // The primary holds every replicated key, so its count is the cluster's. It is 0 if no primary answered.
+        long clusterKeyCount = nodes.Max(static node => node.Stats is { Role: NodeRole.Primary } primary ? primary.Keys : 0);
+        long heldKeyCountOfAllNodes = nodes.Sum(static node => node.Stats?.Keys ?? 0);
+        RankHolders[] ranks = HotKeyRanking.Rank(holderCounts, clusterKeyCount, heldKeyCountOfAllNodes);
         return new HotKeys(self.Name, processes.Sum(static process => process.KeyReads), hotKeys, ranks);
     }
 
     /// <summary>Returns the statistics of this node, and of the gateways that report to it.</summary>
-    public async Task<NodeStats> ReadOwnAsync(bool withKeys)
+    public async Task<NodeStats> ReadOwnAsync(bool withHotKeys)
     {
         PingReply state = await self.PingAsync(write: false);
-        ProcessStats stats = requests.Read(withKeys) with { Name = self.Name };
+        ProcessStats stats = requestStats.Read(withHotKeys) with { Name = self.Name };
         GatewayReport[] reports = Gateways.Current();
-        IEnumerable<GatewayReport> gateways = withKeys
+        IEnumerable<GatewayReport> gateways = withHotKeys
             ? GatewayReports.LimitKeys(reports)
             : reports.Select(GatewayReports.WithoutKeys);
         return new NodeStats(stats, [.. gateways], state.Role, state.Keys, self.SyncProgress, self.ReadDiskStats());
@@ -90,17 +94,17 @@ internal sealed partial class ClusterMonitor(
     private static string[] HoldersOf(int keyIndex, HeldKeys[] held) =>
         [.. held.Where(node => node.Holds is not null && node.Holds[keyIndex]).Select(static node => node.Name)];
 
-    private Task<NodeReply[]> AskNodesAsync(bool withKeys) =>
-        Task.WhenAll(members.Current.Names.Select(name => AskNodeAsync(name, withKeys)));
+    private Task<NodeReply[]> AskNodesAsync(bool withHotKeys) =>
+        Task.WhenAll(members.Current.Names.Select(name => AskNodeAsync(name, withHotKeys)));
 
-    private async Task<NodeReply> AskNodeAsync(string name, bool withKeys)
+    private async Task<NodeReply> AskNodeAsync(string name, bool withHotKeys)
     {
         if (name == self.Name)
         {
-            return new NodeReply(name, await ReadOwnAsync(withKeys));
+            return new NodeReply(name, await ReadOwnAsync(withHotKeys));
         }
 
-        return new NodeReply(name, await CallAsync(name, grain => grain.ReadStatsAsync(withKeys)));
+        return new NodeReply(name, await CallAsync(name, grain => grain.ReadStatsAsync(withHotKeys)));
     }
 
     private async Task<HeldKeys> AskWhichKeysAreHeldAsync(string name, string[] keys)

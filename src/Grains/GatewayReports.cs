@@ -4,16 +4,21 @@ using Diststore.Core.Model.Monitoring;
 
 namespace Diststore.Grains;
 
-/// <summary>The last reports of the gateways that report to this node. Thread-safe.</summary>
+/// <summary>The latest statistics that each gateway has reported to this node. Thread-safe.</summary>
 internal sealed class GatewayReports(TimeProvider time)
 {
     /// <summary>Limits the number of gateways. Reports of further ones are ignored.</summary>
     public const int MaxGateways = 256;
 
-    /// <summary>A gateway reports every two seconds. Without a report for this time it is no longer shown.</summary>
+    /// <summary>
+    /// The time after which a report is dropped, and its gateway is no longer shown. It covers five reports, because a
+    /// gateway reports every two seconds.
+    /// </summary>
     public static readonly TimeSpan Retention = TimeSpan.FromSeconds(10);
 
-    // Limits the keys of all reports in one reply. About five nodes have a report of the same gateway.
+    // Limits the total length of the hot keys in the reports that this node passes on in one reply. That is room for
+    // four reports of the maximum size. About five nodes have a report of the same gateway, so another node may still
+    // pass on the keys that this one leaves out.
     private const int MaxKeyCharacters = 4 * ProcessStats.MaxKeyCharacters;
 
     private readonly ConcurrentDictionary<Guid, StoredReport> _reports = new();
@@ -27,7 +32,10 @@ internal sealed class GatewayReports(TimeProvider time)
         }
     }
 
-    /// <summary>Leaves out the keys of some reports if a reply would be too long.</summary>
+    /// <summary>
+    /// Returns all reports, but without their hot keys once the total length of those exceeds
+    /// <see cref="MaxKeyCharacters"/>.
+    /// </summary>
     public static IEnumerable<GatewayReport> LimitKeys(IEnumerable<GatewayReport> reports)
     {
         int characters = 0;

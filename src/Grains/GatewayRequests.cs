@@ -7,14 +7,14 @@ namespace Diststore.Grains;
 
 /// <summary>
 /// Checks the requests of gateways. A gateway has checked its clients' requests already, but a node does not rely on
-/// that: internal rows have keys with NUL, and a malformed transaction would end the primary.
+/// that. A key with a NUL character could reach an internal row, and a malformed transaction would crash the primary.
 /// </summary>
 /// <param name="maxValueBytes">The largest value that clients may write.</param>
 internal sealed class GatewayRequests(int maxValueBytes)
 {
     private const int MaxContentTypeLength = 255;
-    private const int FingerprintBytes = 32;
-    private const int MaxNameLength = 255;
+    private const int FingerprintBytes = 32; // a SHA-256
+    private const int MaxGatewayNameLength = 255;
 
     private static readonly SearchValues<char> HexDigits = SearchValues.Create("0123456789abcdef");
 
@@ -40,7 +40,7 @@ internal sealed class GatewayRequests(int maxValueBytes)
     }
 
     /// <summary>Checks messages. The primary limits their size.</summary>
-    /// <exception cref="ArgumentException">One has no channel.</exception>
+    /// <exception cref="ArgumentException">A message has no channel.</exception>
     public static void Check(MessageRequest request)
     {
         Message?[] messages = request.Messages ?? [];
@@ -50,13 +50,13 @@ internal sealed class GatewayRequests(int maxValueBytes)
         }
     }
 
-    /// <summary>Checks the report of a gateway.</summary>
-    /// <exception cref="ArgumentException">It is too large, or a key is invalid.</exception>
+    /// <summary>Checks the statistics that a gateway reports.</summary>
+    /// <exception cref="ArgumentException">They are too large, or a number or a hot key is invalid.</exception>
     public static void Check(ProcessStats stats)
     {
         Check([.. stats.Keys.Select(static key => key.Key)], ProcessStats.MaxKeys);
         int keyCharacters = stats.Keys.Sum(static key => key.Key.Length);
-        bool isTooLarge = keyCharacters > ProcessStats.MaxKeyCharacters || stats.Name.Length > MaxNameLength;
+        bool isTooLarge = keyCharacters > ProcessStats.MaxKeyCharacters || stats.Name.Length > MaxGatewayNameLength;
         if (isTooLarge || !HasOnlyFiniteNumbers(stats))
         {
             throw new ArgumentException("the report of the gateway is too large, or one of its numbers is not finite");
@@ -83,12 +83,15 @@ internal sealed class GatewayRequests(int maxValueBytes)
         }
     }
 
-    /// <summary>Checks a transaction. Returns it with a limit for the resulting values.</summary>
+    /// <summary>
+    /// Checks a transaction. Returns it with its <see cref="Transaction.MaxBytes"/> at most at this node's limit for
+    /// values, so that the primary enforces that limit on the values that the transaction produces.
+    /// </summary>
     /// <exception cref="ArgumentException">It is invalid.</exception>
     public Transaction Check(Transaction transaction)
     {
         CheckCounts(transaction);
-        if (transaction.IdempotencyToken is { } token && !IsValidToken(token))
+        if (transaction.IdempotencyToken is { } token && !IsValidIdempotencyToken(token))
         {
             throw new ArgumentException("the idempotency token is not valid");
         }
@@ -116,7 +119,7 @@ internal sealed class GatewayRequests(int maxValueBytes)
         return transaction.MaxBytes <= maxValueBytes ? transaction : transaction with { MaxBytes = maxValueBytes };
     }
 
-    // JSON has no infinite numbers.
+    // The statistics are later written as JSON, which has no infinity and no NaN.
     private static bool HasOnlyFiniteNumbers(ProcessStats stats)
     {
         // A sum is finite only if all its parts are.
@@ -185,6 +188,8 @@ internal sealed class GatewayRequests(int maxValueBytes)
     private static bool HasDuplicateKeys(Write[] operations) =>
         operations.Length > 1 && operations.DistinctBy(static operation => operation.Key).Count() < operations.Length;
 
+    // A run is a transaction that has Redis commands instead of operations. If it has an idempotency token, that must
+    // be a short-lived one.
     private bool IsValidRun(Command[] commands, Transaction run)
     {
         if (commands.Length == 0 || run.Operations.Length > 0)
@@ -200,7 +205,7 @@ internal sealed class GatewayRequests(int maxValueBytes)
         return commands.All(IsValidWithParts) && run.KeyCount <= Command.MaxKeys + Transaction.MaxConditions;
     }
 
-    // A command may have parts, but a part may not have parts of its own.
+    // The parts of a command are the commands of a Redis transaction (MULTI). A part may not have parts of its own.
     private bool IsValidWithParts(Command command)
     {
         if (!IsValidCommand(command))
@@ -218,12 +223,15 @@ internal sealed class GatewayRequests(int maxValueBytes)
             return false;
         }
 
-        // An argument can be a key, which may be longer than the largest value.
+        // An argument can be a key, which may be longer than a small maxValueBytes. So the larger of two limits
+        // applies. A null argument makes the comparison false.
         return command.Arguments.All(argument => argument?.Length <= Math.Max(maxValueBytes, Command.MaxBytes))
             && command.Keys.All(static key => key is not null && KeyRules.FindError(key) is null);
     }
 
-    private static bool IsValidToken(IdempotencyToken token) =>
+    // token.Key is the key of the idempotency record: the one character that marks internal keys, and then a hash in
+    // hexadecimal digits.
+    private static bool IsValidIdempotencyToken(IdempotencyToken token) =>
         InternalKeys.IsIdempotencyRecord(token.Key)
         && !token.Key.AsSpan(1).ContainsAnyExcept(HexDigits)
         && token.Fingerprint is { Length: FingerprintBytes };

@@ -28,6 +28,8 @@ public sealed class GrainTransport : ITransport
         _grains = grains;
         _members = members;
         _datagrams = datagrams;
+
+        // There is only one registry grain, and its key is 0.
         Registry = grains.GetGrain<IMasterRegistryGrain>(0);
     }
 

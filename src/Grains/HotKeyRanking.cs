@@ -5,7 +5,10 @@ namespace Diststore.Grains;
 /// <summary>Ranks keys by their reads.</summary>
 internal static class HotKeyRanking
 {
-    /// <summary>Returns the keys with the most reads at all processes together.</summary>
+    /// <summary>
+    /// Adds up the reads of each key at all processes, and returns the keys with the most reads first. Their number and
+    /// their total length are limited.
+    /// </summary>
     public static KeyStats[] Merge(IEnumerable<ProcessStats> processes)
     {
         IEnumerable<KeyStats> ranking = processes
@@ -31,26 +34,30 @@ internal static class HotKeyRanking
     }
 
     /// <summary>
-    /// Returns the average number of nodes that hold a key: of rank 1, 2 to 3, 4 to 7 and so on, and of all other keys.
+    /// Groups the keys by rank, where rank 1 is the most read key. The groups are rank 1, ranks 2 to 3, ranks 4 to 7
+    /// and so on; the last group has all keys without a rank. Returns for each group the average number of nodes that
+    /// hold one of its keys.
     /// </summary>
-    /// <param name="holders">The number of nodes that hold the key of each rank.</param>
-    /// <param name="allKeys">The number of keys in the cluster; 0 if it is unknown.</param>
-    /// <param name="allHeld">The sum of the numbers of keys that the nodes hold.</param>
-    public static RankHolders[] Rank(int[] holders, long allKeys, long allHeld)
+    /// <param name="holderCounts">For each ranked key, from rank 1 on, the number of nodes that hold it.</param>
+    /// <param name="clusterKeyCount">The number of keys in the cluster; 0 if it is unknown.</param>
+    /// <param name="heldKeyCountOfAllNodes">The sum of the numbers of keys that the nodes hold.</param>
+    public static RankHolders[] Rank(int[] holderCounts, long clusterKeyCount, long heldKeyCountOfAllNodes)
     {
         var ranks = new List<RankHolders>();
-        for (int from = 1; from <= holders.Length; from *= 2)
+        for (int firstRank = 1; firstRank <= holderCounts.Length; firstRank *= 2)
         {
-            int to = Math.Min((2 * from) - 1, holders.Length);
-            ranks.Add(new RankHolders(from, to, holders.Take((from - 1)..to).Average()));
+            int lastRank = Math.Min((2 * firstRank) - 1, holderCounts.Length);
+            ranks.Add(new RankHolders(firstRank, lastRank, holderCounts.Take((firstRank - 1)..lastRank).Average()));
         }
 
-        // Clients also read keys that do not exist. Such a key has a rank but no holder, and allKeys does not count it.
-        int rankedKeys = holders.Count(static nodes => nodes > 0);
-        if (allKeys > rankedKeys)
+        // Clients also read keys that do not exist. Such a key has a rank, but no node holds it, and clusterKeyCount
+        // does not count it.
+        int existingRankedKeys = holderCounts.Count(static nodes => nodes > 0);
+        if (clusterKeyCount > existingRankedKeys)
         {
-            double averageOfOthers = Math.Max(0, allHeld - holders.Sum()) / (double)(allKeys - rankedKeys);
-            ranks.Add(new RankHolders(holders.Length + 1, holders.Length + allKeys - rankedKeys, averageOfOthers));
+            long unrankedKeys = clusterKeyCount - existingRankedKeys;
+            double averageOfOthers = Math.Max(0, heldKeyCountOfAllNodes - holderCounts.Sum()) / (double)unrankedKeys;
+            ranks.Add(new RankHolders(holderCounts.Length + 1, holderCounts.Length + unrankedKeys, averageOfOthers));
         }
 
         return [.. ranks];

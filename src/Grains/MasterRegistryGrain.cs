@@ -31,7 +31,8 @@ internal sealed partial class MasterRegistryGrain(
     private const string TypeName = "masterregistry";
 
     private MasterRegistry _registry = null!; // grain scheduler only; created on activation
-    private readonly RetryLog _tickLog = new();
+    // Decides which failed ticks are logged, so that a lasting failure does not flood the log.
+    private readonly RetryLog _tickLogFilter = new();
 
     /// <summary>The id of the only registry grain.</summary>
     public static GrainId Id { get; } =
@@ -42,7 +43,8 @@ internal sealed partial class MasterRegistryGrain(
         var registrySettings = new RegistrySettings(settings.MinInSync, settings.RestartGrace);
         _registry = new MasterRegistry(views, transport, time, new Random(), logger, registrySettings, events);
 
-        // The period begins when a tick ends, so ticks never overlap. Calls can run between their steps.
+        // A tick is the registry's periodic check of the masters. The period begins when a tick ends, so ticks never
+        // overlap. With Interleave, calls to this grain can run while a tick awaits something.
         this.RegisterGrainTimer(
             static (self, _) => self.TickAsync(),
             this,
@@ -58,7 +60,8 @@ internal sealed partial class MasterRegistryGrain(
 
     public override Task OnDeactivateAsync(DeactivationReason reason, CancellationToken cancellationToken)
     {
-        // Deactivation is normal at shutdown. If the grain directory stops first, Orleans reports a directory failure.
+        // Deactivation at shutdown is normal, and is not logged. Orleans gives DirectoryFailure as its reason if the
+        // grain directory stops before this grain.
         if (reason.ReasonCode is not (DeactivationReasonCode.ShuttingDown or DeactivationReasonCode.DirectoryFailure))
         {
             LogDeactivated(logger, reason.ReasonCode);
@@ -96,7 +99,8 @@ internal sealed partial class MasterRegistryGrain(
     public Task<MemberList> GetMembersAsync() =>
         Task.FromResult(members.List() with { Availability = node.Availability });
 
-    // Migrates the grain, because nodes with a cached address would reactivate a deactivated grain here.
+    // Moves the registry if it has chosen another node for itself. The grain migrates, and does not just deactivate.
+    // Other nodes have cached its address, so their next call would activate it here again.
     private void MoveIfMisplaced()
     {
         string chosen = _registry.ChooseNode(node.Name, node.KnownView);
@@ -112,7 +116,7 @@ internal sealed partial class MasterRegistryGrain(
         try
         {
             await _registry.TickAsync();
-            if (_tickLog.OnSuccess())
+            if (_tickLogFilter.OnSuccess())
             {
                 LogTickRecovered(logger);
             }
@@ -121,8 +125,8 @@ internal sealed partial class MasterRegistryGrain(
         }
         catch (Exception exception)
         {
-            // The storage is unavailable. The next tick starts over.
-            if (_tickLog.OnFailure(exception.Message))
+            // The voters, which store the view, are unavailable. The next tick starts over.
+            if (_tickLogFilter.OnFailure(exception.Message))
             {
                 LogTickFailed(logger, exception.Message);
             }

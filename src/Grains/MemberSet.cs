@@ -6,11 +6,11 @@ namespace Diststore.Grains;
 /// <summary>The live nodes of one membership snapshot, with their names and addresses.</summary>
 public sealed class MemberSet
 {
-    private const char SiloPrefix = '@';
+    private const char SiloAddressPrefix = '@';
 
-    private readonly FrozenDictionary<string, SiloAddress> _silos;
-    private readonly FrozenDictionary<string, SocketAddress> _endpoints;
-    private readonly FrozenDictionary<SocketAddress, string> _senders;
+    private readonly FrozenDictionary<string, SiloAddress> _silosByName;
+    private readonly FrozenDictionary<string, SocketAddress> _endpointsByName;
+    private readonly FrozenDictionary<SocketAddress, string> _namesByEndpoint;
 
     /// <param name="snapshot">The membership.</param>
     /// <param name="self">The name of this node.</param>
@@ -42,13 +42,13 @@ public sealed class MemberSet
 
         DuplicateSilos = [.. snapshot.Members.Values.Where(IsDuplicate).Select(static member => member.SiloAddress)];
         Names = [.. silos.Keys.Order(StringComparer.Ordinal)];
-        _silos = silos.ToFrozenDictionary(StringComparer.Ordinal);
-        _endpoints = silos.ToFrozenDictionary(
+        _silosByName = silos.ToFrozenDictionary(StringComparer.Ordinal);
+        _endpointsByName = silos.ToFrozenDictionary(
             static pair => pair.Key,
             static pair => pair.Value.Endpoint.Serialize(),
             StringComparer.Ordinal
         );
-        _senders = _endpoints
+        _namesByEndpoint = _endpointsByName
             .DistinctBy(static pair => pair.Value)
             .ToFrozenDictionary(static pair => pair.Value, static pair => pair.Key);
 
@@ -66,29 +66,35 @@ public sealed class MemberSet
     public IReadOnlyList<string> Names { get; }
 
     /// <summary>The UDP endpoints of the nodes. They have the address and port number of the silo.</summary>
-    public IReadOnlyDictionary<string, SocketAddress> Endpoints => _endpoints;
+    public IReadOnlyDictionary<string, SocketAddress> Endpoints => _endpointsByName;
 
     internal ClusterMembershipSnapshot Snapshot { get; }
 
     /// <summary>Returns the live node that sends from an endpoint, or <see langword="null"/>.</summary>
-    public string? FindSender(SocketAddress endpoint) => _senders.GetValueOrDefault(endpoint);
+    public string? FindSender(SocketAddress endpoint) => _namesByEndpoint.GetValueOrDefault(endpoint);
 
     /// <summary>Returns the endpoint of a live node's silo, or <see langword="null"/>.</summary>
     public IPEndPoint? EndpointOf(string name) => FindSilo(name)?.Endpoint;
 
-    /// <summary>Returns a grain key that addresses a silo directly. No node name begins with its prefix.</summary>
+    /// <summary>
+    /// Returns a grain key that addresses a silo by its address instead of its node's name. The key begins with
+    /// <c>@</c>, which no node name does.
+    /// </summary>
     public static string KeyOf(SiloAddress silo)
     {
         ArgumentNullException.ThrowIfNull(silo);
-        return SiloPrefix + silo.ToParsableString();
+        return SiloAddressPrefix + silo.ToParsableString();
     }
 
-    /// <summary>Returns the silo of a live node, or <see langword="null"/>.</summary>
+    /// <summary>
+    /// Returns the silo of a live node, or <see langword="null"/>. Instead of a node's name, it also accepts a grain
+    /// key from <see cref="KeyOf"/>.
+    /// </summary>
     public SiloAddress? FindSilo(string name)
     {
-        if (!name.StartsWith(SiloPrefix))
+        if (!name.StartsWith(SiloAddressPrefix))
         {
-            return _silos.GetValueOrDefault(name);
+            return _silosByName.GetValueOrDefault(name);
         }
 
         // The name is a key from KeyOf.
@@ -96,8 +102,9 @@ public sealed class MemberSet
     }
 
     /// <summary>
-    /// Returns true if <paramref name="one"/> has precedence over another silo of the same name. At the same endpoint
-    /// the later silo wins, because the other one is dead. Otherwise the earlier one wins, then the lower address.
+    /// Returns true if <paramref name="one"/> has precedence over another silo of the same name. At the same endpoint,
+    /// the silo that started later wins, because the earlier one must be dead. At different endpoints the silo that
+    /// started earlier wins, and then the lower address. A silo's generation is its start time.
     /// </summary>
     public static bool HasPrecedenceOver(SiloAddress one, SiloAddress other)
     {

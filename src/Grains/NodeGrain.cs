@@ -25,7 +25,7 @@ namespace Diststore.Grains;
 internal sealed class NodeGrain(
     Node node,
     ClusterMembers members,
-    GatewayRequests requests,
+    GatewayRequests gatewayRequests,
     ClusterMonitor monitor,
     IClusterStats stats,
     EventLog eventLog,
@@ -61,7 +61,9 @@ internal sealed class NodeGrain(
 
     public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken)
     {
-        WriteResult result = await ServingNode().WriteAsync(requests.Check(transaction), cancellationToken);
+        WriteResult result = await ServingNode().WriteAsync(gatewayRequests.Check(transaction), cancellationToken);
+
+        // Nothing was written. If this node has begun to stop meanwhile, the exception makes the gateway try another.
         if (result.Outcome == WriteOutcome.Unavailable)
         {
             ThrowIfStopping();
@@ -87,7 +89,8 @@ internal sealed class NodeGrain(
 
     public Task<ListResult> ListAsync(ListQuery query) => ServingNode().ListAsync(query).AsTask();
 
-    // The overload with a token chooses a master. The one without would back up this node's own store.
+    // Node.StartBackupAsync has two overloads. The one with a CancellationToken chooses a master for the backup. The
+    // one without would back up this node's own store.
     public Task<BackupStart> StartBackupOfAMasterAsync() =>
         ServingNode().StartBackupAsync(CancellationToken.None).AsTask();
 
@@ -104,7 +107,7 @@ internal sealed class NodeGrain(
         return Task.CompletedTask;
     }
 
-    // On the thread pool, so that it does not delay the replication calls to this grain.
+    // The statistics are collected on the thread pool. On the grain's scheduler they would delay replication calls.
     public Task<NodeStats> ReadStatsAsync(bool withKeys) => Task.Run(() => monitor.ReadOwnAsync(withKeys));
 
     public Task<bool[]> HoldsAsync(string[] keys)
@@ -213,7 +216,7 @@ internal sealed class NodeGrain(
     {
         ArgumentNullException.ThrowIfNull(value);
         GatewayRequests.Check(key);
-        requests.Check(value, contentType);
+        gatewayRequests.Check(value, contentType);
         return node.PutLocalAsync(key, value, contentType);
     }
 

@@ -5,7 +5,7 @@ using Orleans.Runtime.Placement;
 
 namespace Diststore.Grains;
 
-/// <summary>Places a grain in the silo that has the name in its key.</summary>
+/// <summary>Places a grain in the silo of the node that the grain's key names.</summary>
 [AttributeUsage(AttributeTargets.Class)]
 internal sealed class NodePlacementAttribute() : PlacementAttribute(new NodePlacement());
 
@@ -20,8 +20,9 @@ internal sealed class NodePlacement : PlacementStrategy
 }
 
 /// <summary>
-/// Finds the silo by name. Throws <see cref="NodeNotFoundException"/> for an unknown name. Orleans would retry its own
-/// exceptions for a while, but this one reaches the caller at once.
+/// Finds a grain's silo by the node name in the grain's key. Fails with <see cref="NodeNotFoundException"/> for an
+/// unknown name. That exception reaches the caller at once; after one of its own exceptions, Orleans would retry for a
+/// while.
 /// </summary>
 internal sealed class NodePlacementDirector(ClusterMembers members) : IPlacementDirector
 {
@@ -40,8 +41,8 @@ internal sealed class NodePlacementDirector(ClusterMembers members) : IPlacement
 }
 
 /// <summary>
-/// An empty directory. Orleans queries a directory even for grains that do not use one, and the default directory may
-/// call a silo that has just failed.
+/// A grain directory that stores nothing. Orleans queries a directory even for grains whose placement needs none, and
+/// the default directory may call a silo that has just failed.
 /// </summary>
 internal sealed class NoDirectory : IGrainDirectory
 {

@@ -5,7 +5,7 @@ namespace Diststore.Grains;
 /// </summary>
 public static class OrleansInternals
 {
-    /// <summary>The start of the key of the client that Orleans hosts in each silo.</summary>
+    /// <summary>The prefix of the grain key of the client that Orleans hosts in each silo.</summary>
     public static ReadOnlySpan<byte> HostedClientPrefix => "hosted-"u8;
 
     /// <summary>The interface through which every client reads the cluster's manifest.</summary>
@@ -14,9 +14,13 @@ public static class OrleansInternals
     /// <summary>The interface through which a client cancels a call.</summary>
     public const string CancellationInterface = "Orleans.Runtime.IGrainCallCancellationExtension";
 
-    /// <summary>The interface through which a test cluster of Orleans starts. Other silos lack it.</summary>
+    /// <summary>
+    /// The interface that a test cluster of Orleans calls when it starts. Only silos in tests have it.
+    /// </summary>
     public const string TestInterface = "Orleans.Runtime.TestHooks.ITestHooks";
 
-    /// <summary>The start of the fatal error of a silo that the cluster has declared dead.</summary>
+    /// <summary>
+    /// The first words of the fatal error with which a silo ends after the cluster has declared it dead.
+    /// </summary>
     public const string DeclaredDead = "I have been told I am dead";
 }

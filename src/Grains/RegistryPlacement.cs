@@ -14,8 +14,9 @@ internal sealed class RegistryPlacementAttribute() : PlacementAttribute(new Regi
 internal sealed class RegistryPlacement : PlacementStrategy;
 
 /// <summary>
-/// Picks the silo that a moving registry has chosen. A new registry starts on the other master, because any other node
-/// may be cut off from the primary. Without another master, it starts on a random node, if possible not on the primary.
+/// Chooses the registry's silo. A registry that moves has chosen its silo itself, and passes it as a placement hint. A
+/// new registry starts on the master that is not the primary, because any other node may be cut off from the primary.
+/// Without such a master, it starts on a random node, if possible not on the primary.
 /// </summary>
 internal sealed class RegistryPlacementDirector(Node node, ClusterMembers members) : IPlacementDirector
 {

@@ -11,8 +11,8 @@ namespace Diststore.Grains;
 
 /// <summary>
 /// Forwards calls to the primary, for nodes that cannot reach it directly. It runs in the silo of the relay. It calls
-/// the transport and not its own node, so no call passes two relays. It has no limits of its own, because the callers
-/// limit their calls. Has no state.
+/// the primary directly through the transport, even if the relay's own node uses a relay. So no call passes two relays.
+/// It does not limit the calls in progress, because the calling nodes do. It has no state.
 /// </summary>
 [GrainType(TypeName), Reentrant, Immovable, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed class RelayGrain(ITransport transport) : Grain, IRelayGrain
@@ -24,12 +24,13 @@ internal sealed class RelayGrain(ITransport transport) : Grain, IRelayGrain
 
     public static GrainType Type { get; } = GrainType.Create(TypeName);
 
+    // The node to which calls are forwarded. The grain's key has the form "relay>target".
     private IPeer Target => transport.Peer(this.GetPrimaryKeyString().Split(Separator)[^1]);
 
     /// <summary>Returns the key of the grain that calls <paramref name="node"/> from the relay's silo.</summary>
     public static string KeyOf(string relay, string node) => $"{relay}{Separator}{node}";
 
-    /// <summary>Returns the name of the relay in a key.</summary>
+    /// <summary>Returns the name of the relay in a grain key from <see cref="KeyOf"/>.</summary>
     public static string RelayOf(string key) => key.Split(Separator)[0];
 
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken) =>

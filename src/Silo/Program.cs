@@ -20,12 +20,13 @@ if (arguments.Action is not (null or ParseErrorAction))
 FileRights.RestrictNewFilesToOwner();
 SocketCompletions.RunInline();
 using var signals = new StopSignals();
-using Meter version = ProductVersion.CreateMeter();
+using Meter versionMeter = ProductVersion.CreateMeter();
 try
 {
     StartupOptions options = command.Read(arguments);
     if (arguments.GetValue(command.Where))
     {
+        // --where only prints the node's name and URL, for scripts.
         Console.WriteLine(options.Nodes[0].NameAndUrl);
     }
     else if (options.Offline is { } request)
@@ -51,7 +52,8 @@ catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
 
 static async Task RunOfflineAsync(OfflineRequest request, SiloSettings settings, StopSignals signals)
 {
-    // Let a signal end the process at once. That is safe, because a partly restored directory is not a valid store.
+    // Remove the signal handlers, so that a signal ends the process at once. That is safe, because a partly restored
+    // directory is not a valid store.
     signals.Dispose();
     Console.WriteLine(await OfflineOperations.RunAsync(request, settings));
 }
@@ -71,6 +73,8 @@ static async Task RunNodesAsync(StartupOptions options, CancellationToken stop)
         logs.Process.Events.Recorder
     );
     await using var nodes = new NodeGroup(options, logs, clustering, console);
+
+    // Reports the nodes' state to systemd, and tells its watchdog that they are alive.
     Task reporting = ServiceReport.RunAsync(() => nodes.State, nodes.IsAliveAsync, TimeProvider.System, stop);
 
     await nodes.StartAsync(stop);

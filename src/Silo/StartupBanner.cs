@@ -18,8 +18,8 @@ internal static class StartupBanner
             text.AppendLine($"Warning: {warning}");
         }
 
-        string count = nodes.Count == 1 ? "this is a node" : $"{nodes.Count} nodes";
-        text.AppendLine($"Diststore {ProductVersion.Text}: {count} of cluster '{first.Cluster.Id}'");
+        string nodesText = nodes.Count == 1 ? "this is a node" : $"{nodes.Count} nodes";
+        text.AppendLine($"Diststore {ProductVersion.Text}: {nodesText} of cluster '{first.Cluster.Id}'");
         foreach (SiloSettings node in nodes)
         {
             text.Append($"  {node.Node.Name.PadRight(nameWidth)}  {node.Url}  silo {node.Address}:{node.Silo.Port}");
@@ -38,6 +38,8 @@ internal static class StartupBanner
         SiloSettings first = nodes[0];
         string curl = "curl";
         string redisCli = "redis-cli";
+
+        // Without plain HTTP, the node serves only TLS, so the examples need the CA's certificate.
         if (!first.Http.Enabled)
         {
             curl += " --cacert \"$CA_FILE\"";
@@ -50,6 +52,7 @@ internal static class StartupBanner
             redisCli += " -a \"$TOKEN\"";
         }
 
+        // The example reads from another node than it writes to, to show that the nodes share their data.
         SiloSettings reader = nodes.Count > 1 ? nodes[1] : first;
         text.AppendLine("Try:");
         text.AppendLine($"  {curl} -d key=hello -d value=world {first.Url}/");

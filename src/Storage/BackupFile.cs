@@ -18,13 +18,14 @@ internal readonly record struct BackupHead(string ClusterId, StoreState State);
 
 /// <summary>An entry that was read from a file.</summary>
 /// <param name="Entry">The entry.</param>
-/// <param name="OrderedAt">The time from which a tombstone ages. It has no meaning for other entries.</param>
+/// <param name="OrderedAt">For a tombstone, the time from which its retention counts. Otherwise unused.</param>
 internal readonly record struct DatedEntry(Entry Entry, DateTimeOffset OrderedAt);
 
 /// <summary>
-/// The backup format. All numbers are big-endian and have 4 bytes. The head is <c>DSBACKUP</c>, the format number, the
-/// cluster's name and two rows of the store's state, each after its length. The entries follow in key order: length of
-/// key, length of row, key, row. A zero ends them, and the SHA-256 of everything before ends the file.
+/// The backup format. All numbers are big-endian and have 4 bytes. The head is <c>DSBACKUP</c>, the format number, and
+/// three fields that each follow their length: the cluster's name, the store's summary row and its epoch history (see
+/// <see cref="MetaRows"/>). The entries follow in key order: length of key, length of row, key, row. A key length of
+/// zero ends them. The file ends with the SHA-256 of everything before.
 /// </summary>
 internal static class BackupFile
 {
@@ -34,7 +35,8 @@ internal static class BackupFile
     private const int MaxRowBytes = 1 << 30;
     private const int FirstBufferBytes = 1 << 20; // the buffer of a longer row grows while the row is read
 
-    // A restored store uses higher epochs than the backup. This limit keeps them from overflowing.
+    // A restored store adds a large number to the backup's highest epoch. A backup with an epoch above this limit
+    // counts as damaged, so that the sum cannot overflow.
     private const long MaxEpoch = long.MaxValue / 2;
 
     private static ReadOnlySpan<byte> Magic => "DSBACKUP"u8;
@@ -117,12 +119,13 @@ internal static class BackupFile
         /// <summary>Returns the next entry, or <see langword="null"/> at the end.</summary>
         public DatedEntry? ReadEntry()
         {
-            int keyBytes = ReadLength();
-            if (keyBytes == 0)
+            int keyLength = ReadLength();
+            bool isEndOfEntries = keyLength == 0;
+            if (isEndOfEntries)
             {
-                byte[] expected = _hash.GetHashAndReset();
-                byte[] stored = ReadBytes(expected.Length);
-                if (!stored.AsSpan().SequenceEqual(expected))
+                byte[] computedChecksum = _hash.GetHashAndReset();
+                byte[] storedChecksum = ReadBytes(computedChecksum.Length);
+                if (!storedChecksum.AsSpan().SequenceEqual(computedChecksum))
                 {
                     throw new InvalidDataException("it is damaged: its checksum does not match");
                 }
@@ -130,10 +133,10 @@ internal static class BackupFile
                 return null;
             }
 
-            int rowBytes = ReadLength();
-            byte[] key = ReadBytes(keyBytes);
-            byte[] row = ReadBytes(rowBytes);
-            if (keyBytes > KeyRules.MaxBytes || !Utf8.IsValid(key) || key.AsSpan().SequenceCompareTo(_lastKey) <= 0)
+            int rowLength = ReadLength();
+            byte[] key = ReadBytes(keyLength);
+            byte[] row = ReadBytes(rowLength);
+            if (keyLength > KeyRules.MaxBytes || !Utf8.IsValid(key) || key.AsSpan().SequenceCompareTo(_lastKey) <= 0)
             {
                 throw Damaged();
             }
@@ -141,9 +144,9 @@ internal static class BackupFile
             _lastKey = key;
             try
             {
-                long ticks = RowFormat.ReadHeader(keyBytes, row).TombstoneTicks ?? 0;
+                long tombstoneTicks = RowFormat.ReadHeader(keyLength, row).TombstoneTicks ?? 0;
                 Entry entry = RowFormat.ReadEntry(RowFormat.Text(key), row);
-                return new DatedEntry(entry, new DateTimeOffset(ticks, TimeSpan.Zero));
+                return new DatedEntry(entry, new DateTimeOffset(tombstoneTicks, TimeSpan.Zero));
             }
             catch (ArgumentException e)
             {
@@ -174,11 +177,11 @@ internal static class BackupFile
             byte[] bytes = [];
             while (bytes.Length < count)
             {
-                int taken = bytes.Length;
-                long grown = Math.Max(FirstBufferBytes, 2L * taken);
-                Array.Resize(ref bytes, (int)Math.Min(count, grown));
-                int wanted = bytes.Length - taken;
-                int read = file.ReadAtLeast(bytes.AsSpan(taken), wanted, throwOnEndOfStream: false);
+                int filledLength = bytes.Length;
+                long grownLength = Math.Max(FirstBufferBytes, 2L * filledLength);
+                Array.Resize(ref bytes, (int)Math.Min(count, grownLength));
+                int wanted = bytes.Length - filledLength;
+                int read = file.ReadAtLeast(bytes.AsSpan(filledLength), wanted, throwOnEndOfStream: false);
                 if (read < wanted)
                 {
                     throw new InvalidDataException("it ends too early");

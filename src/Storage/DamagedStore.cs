@@ -8,19 +8,19 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Reads as much as possible from a store whose files are damaged. Changes its files only if the engine cannot open
-/// them otherwise. Reads are thread-safe.
+/// Reads as much as possible from a store whose files are damaged. Changes its files only if RocksDB (the engine)
+/// cannot open them otherwise, or if writes are missing that a repair of the files may recover. Reads are thread-safe.
 /// </summary>
 internal sealed class DamagedStore : IDisposable
 {
     private readonly RocksDb _db;
-    private readonly Lazy<ILookup<string, Entry>> _pending; // the entries of all pending batches, by key
+    private readonly Lazy<ILookup<string, Entry>> _pendingEntriesByKey;
 
-    private DamagedStore(RocksDb db, long watermark)
+    private DamagedStore(RocksDb db, long requiredEngineSequence)
     {
         _db = db;
-        State = ReadState(isLogCut: db.Sequence < watermark);
-        _pending = new Lazy<ILookup<string, Entry>>(IndexPendingEntries);
+        State = ReadState(isWalCut: db.Sequence < requiredEngineSequence);
+        _pendingEntriesByKey = new Lazy<ILookup<string, Entry>>(IndexPendingEntries);
     }
 
     /// <summary>The store's id; empty if it cannot be read.</summary>
@@ -31,11 +31,14 @@ internal sealed class DamagedStore : IDisposable
 
     /// <summary>
     /// Batches that the store has applied, but that still have a row as pending batches. This happens if a part of the
-    /// engine's log is lost. These rows may then be the only copy of their entries.
+    /// engine's write-ahead log is lost. These rows may then be the only place that has the batches' entries.
     /// </summary>
     public IReadOnlyList<Batch> AppliedBatches { get; private set; } = [];
 
-    /// <summary>True if the state and the whole log could be read.</summary>
+    /// <summary>
+    /// True if the state could be read, the engine's write-ahead log is complete, and the pending batches reach the
+    /// recorded end of the replicated log.
+    /// </summary>
     public bool IsLogIntact { get; private set; }
 
     /// <summary>Opens a damaged store.</summary>
@@ -45,14 +48,14 @@ internal sealed class DamagedStore : IDisposable
     public static DamagedStore Open(string path, long blockCacheBytes)
     {
         using DataDirectory directory = DataDirectory.Acquire(path);
-        (long watermark, bool isManifestCut) = directory.ReadWatermark();
+        (long requiredEngineSequence, bool isManifestCut) = directory.ReadWatermark();
         RocksDb? db = RocksDb.TryOpenReadOnly(path, blockCacheBytes);
         if (db is null && EngineRepair.PointToManifest(path))
         {
             db = RocksDb.TryOpenReadOnly(path, blockCacheBytes);
         }
 
-        bool lacksWrites = db is not null && (isManifestCut || db.Sequence < watermark);
+        bool lacksWrites = db is not null && (isManifestCut || db.Sequence < requiredEngineSequence);
         bool mayRecoverWrites = lacksWrites && !EngineRepair.HasRun(path);
         if (db is null || mayRecoverWrites)
         {
@@ -61,7 +64,7 @@ internal sealed class DamagedStore : IDisposable
             db = RocksDb.OpenReadOnly(path, blockCacheBytes);
         }
 
-        return new DamagedStore(db, watermark);
+        return new DamagedStore(db, requiredEngineSequence);
     }
 
     /// <summary>Iterates over the readable rows of a family.</summary>
@@ -78,12 +81,14 @@ internal sealed class DamagedStore : IDisposable
         }
     }
 
-    /// <summary>Reads the key of a row in the change index.</summary>
+    /// <summary>Returns the entry's key and version that a row of the change index names.</summary>
     public KeyVersion ReadVersion(ReadOnlySpan<byte> indexKey)
     {
         var reader = new RowReader(indexKey);
         long sequence = reader.Long();
         string key = RowFormat.Text(reader.Rest);
+
+        // The index has only the sequence. The epoch is 0 if the epoch history does not cover that sequence.
         LogPosition version = State.Epochs.PositionAt(sequence) ?? new LogPosition(0, sequence);
         return new KeyVersion(key, version);
     }
@@ -103,7 +108,7 @@ internal sealed class DamagedStore : IDisposable
                 return applied;
             }
 
-            return _pending.Value[wanted.Key].FirstOrDefault(entry => wanted.Matches(entry));
+            return _pendingEntriesByKey.Value[wanted.Key].FirstOrDefault(entry => wanted.Matches(entry));
         }
         catch (RocksDbException)
         {
@@ -112,7 +117,8 @@ internal sealed class DamagedStore : IDisposable
     }
 
     /// <summary>
-    /// Returns the entry of a row, and the time from which a tombstone ages; null if it cannot be read.
+    /// Returns the entry of an entry row, and for a tombstone the time from which its retention counts; null if the row
+    /// cannot be read.
     /// </summary>
     public DatedEntry? ReadRow(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
@@ -151,12 +157,12 @@ internal sealed class DamagedStore : IDisposable
         return value is null ? null : new Entry(head.Key, value, head.ContentType, head.Version, head.ExpiresAt);
     }
 
-    private StoreState ReadState(bool isLogCut)
+    private StoreState ReadState(bool isWalCut)
     {
         try
         {
-            // Reads the rows by name. A scan would fail at a damaged table, even if the log has newer versions of all
-            // its rows.
+            // Reads each meta row by its key. A scan would fail at a damaged table file, even if the write-ahead log
+            // has newer copies of all rows in that file.
             byte[]? Get(byte[] name) => _db.Get(ColumnFamily.Meta, name);
             StoreState state = MetaRows.Read(Get);
             Id = Get(MetaRows.Identity.ToArray()) is { } identity
@@ -173,6 +179,8 @@ internal sealed class DamagedStore : IDisposable
                 {
                     applied.Add(batch);
                 }
+
+                // A batch that follows a gap in the log is left out.
                 else if (batch.Before == logEnd)
                 {
                     pending.Add(batch);
@@ -182,7 +190,7 @@ internal sealed class DamagedStore : IDisposable
             AppliedBatches = applied;
             state = state with { Pending = pending.ToImmutable() };
             IsLogIntact =
-                !isLogCut
+                !isWalCut
                 && Id != Guid.Empty
                 && Get(MetaRows.Summary.ToArray()) is { } summary
                 && MetaRows.ReadLogEnd(summary) == state.Last;

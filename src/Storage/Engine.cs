@@ -4,7 +4,10 @@ using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 
-/// <summary>The column families.</summary>
+/// <summary>
+/// RocksDB's column families, each a separate sorted set of rows. <see cref="RowFormat"/> and <see cref="MetaRows"/>
+/// describe their rows.
+/// </summary>
 internal enum ColumnFamily
 {
     Meta = 0,
@@ -23,16 +26,17 @@ internal enum ColumnFamily
 /// </summary>
 internal sealed class Engine : IDisposable
 {
-    // CloseAsync adds this to _users. So _users is negative while closing, and equals this when the last user has left.
-    private const long Closed = long.MinValue;
+    // CloseAsync adds this to _users, the number of callers between Enter and Exit. So _users is negative once closing
+    // has begun, and equals this constant when the last of those callers has left.
+    private const long ClosingOffset = long.MinValue;
 
     private readonly RocksDb _db;
     private readonly EngineReadOptions _readOptions = new EngineReadOptions().SetVerifyChecksums(true);
     private readonly EngineReadOptions _memoryOnlyOptions = new EngineReadOptions()
         .SetVerifyChecksums(true)
         .SetMemoryOnly();
-    private readonly WriteOptions _write = new(); // without a sync: FsyncWal covers many batches at once
-    private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly WriteOptions _write = new(); // without an fsync: FsyncWal covers many batches at once
+    private readonly TaskCompletionSource _allUsersLeft = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Action<StoreFailedException, bool> _onFailed;
     private long _users; // interlocked; negative once closing has begun
     private StoreFailedException? _failure; // the first one; interlocked
@@ -48,7 +52,9 @@ internal sealed class Engine : IDisposable
     /// <summary>The failure that ended writing, or <see langword="null"/>.</summary>
     public StoreFailedException? Failure => Volatile.Read(ref _failure);
 
-    /// <summary>The engine's sequence number of the last write.</summary>
+    /// <summary>
+    /// RocksDB's own sequence number of its last write. It is unrelated to the sequence of a log position.
+    /// </summary>
     public long Sequence => _db.Sequence;
 
     /// <summary>Keeps native objects alive until <see cref="Exit"/>.</summary>
@@ -65,9 +71,9 @@ internal sealed class Engine : IDisposable
     /// <summary>Ends a use of native objects. Call it once for each successful <see cref="Enter"/>.</summary>
     public void Exit()
     {
-        if (Interlocked.Decrement(ref _users) == Closed)
+        if (Interlocked.Decrement(ref _users) == ClosingOffset)
         {
-            _drained.TrySetResult();
+            _allUsersLeft.TrySetResult();
         }
     }
 
@@ -105,12 +111,12 @@ internal sealed class Engine : IDisposable
     /// <summary>Makes <see cref="Enter"/> throw. Completes when all callers have left.</summary>
     public Task CloseAsync()
     {
-        if (Interlocked.Add(ref _users, Closed) == Closed)
+        if (Interlocked.Add(ref _users, ClosingOffset) == ClosingOffset)
         {
-            _drained.TrySetResult();
+            _allUsersLeft.TrySetResult();
         }
 
-        return _drained.Task;
+        return _allUsersLeft.Task;
     }
 
     /// <summary>Returns the row of a key, or <see langword="null"/>. May read from disk.</summary>
@@ -120,7 +126,9 @@ internal sealed class Engine : IDisposable
         return row;
     }
 
-    /// <summary>Parses the row of a key without copying it. May read from disk.</summary>
+    /// <summary>
+    /// Parses the row of a key without copying it. Returns the default value if there is no row. May read from disk.
+    /// </summary>
     public T? Get<T>(
         ColumnFamily family,
         ReadOnlySpan<byte> key,
@@ -159,7 +167,7 @@ internal sealed class Engine : IDisposable
 
     public void Delete(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key) => batch.Delete(_db[family], key);
 
-    /// <summary>Writes a batch to the log without a sync, and makes it visible.</summary>
+    /// <summary>Writes a batch to RocksDB's write-ahead log without an fsync, and makes it visible.</summary>
     public void Write(WriteBatch batch)
     {
         nint error = 0;
@@ -167,7 +175,7 @@ internal sealed class Engine : IDisposable
         Check(error, "writing");
     }
 
-    /// <summary>Syncs the log. Concurrent writes are allowed.</summary>
+    /// <summary>Fsyncs RocksDB's write-ahead log. Concurrent writes are allowed.</summary>
     public void FsyncWal()
     {
         nint error = 0;
@@ -175,7 +183,7 @@ internal sealed class Engine : IDisposable
         Check(error, "syncing the log");
     }
 
-    /// <summary>Flushes memory to table files.</summary>
+    /// <summary>Writes the rows that RocksDB buffers in memory to its table files.</summary>
     public void Flush()
     {
         foreach (ColumnFamily family in Enum.GetValues<ColumnFamily>())
@@ -203,7 +211,10 @@ internal sealed class Engine : IDisposable
         return failure;
     }
 
-    /// <summary>Throws if the engine has returned an error.</summary>
+    /// <summary>
+    /// If <paramref name="error"/> is not 0, frees the native error text that it points to, ends writing for good, and
+    /// throws.
+    /// </summary>
     public void Check(nint error, string operation)
     {
         if (error != 0)

@@ -5,10 +5,10 @@ using System.Runtime.InteropServices;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Patches a write-ahead log, so that the engine can read the records that follow a damaged one. The engine
-/// would skip the rest of the block, because the length of the damaged record could be wrong. This class uses the
-/// checksum to find out whether the length or the data is damaged. The format is that of RocksDB's
-/// <c>db/log_format.h</c>.
+/// Patches a write-ahead log of RocksDB (the engine), so that the engine can read the records that follow a damaged
+/// one. Without the patch, it would skip the rest of the block, because the length of the damaged record could be
+/// wrong. This class uses the checksum to find out whether the length or the data is damaged. The format is that of
+/// RocksDB's <c>db/log_format.h</c>.
 /// </summary>
 internal static class EngineLog
 {
@@ -18,13 +18,17 @@ internal static class EngineLog
     // A record: checksum (4 bytes), length (2), type (1), data. The checksum is that of the type and the data.
     private const int LengthOffset = 4;
     private const int TypeOffset = 6;
+    private const int TypeBytes = 1;
     private const int HeaderBytes = 7;
 
     private const byte FullRecordType = 1; // the type of a record that was not split
     private const int BatchHeaderBytes = 12; // sequence and count of a write batch
     private const byte NoOperation = 0x0D; // an operation of a write batch that does nothing
 
-    /// <summary>Replaces each damaged record by an empty write of the same length.</summary>
+    /// <summary>
+    /// Patches each damaged record in the file. If only its length is damaged, corrects the length. Otherwise replaces
+    /// the record by an empty write of the same length.
+    /// </summary>
     /// <exception cref="IOException">The file cannot be read or written.</exception>
     public static void SkipDamage(string path)
     {
@@ -57,7 +61,7 @@ internal static class EngineLog
             uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(rest);
             int length = BinaryPrimitives.ReadUInt16LittleEndian(rest[LengthOffset..]);
             bool fitsInBlock = HeaderBytes + length <= rest.Length;
-            if (!fitsInBlock || checksum != ChecksumOf(rest.Slice(TypeOffset, length + 1)))
+            if (!fitsInBlock || checksum != ChecksumOf(rest.Slice(TypeOffset, TypeBytes + length)))
             {
                 hasDamage = true;
                 if (FindLength(rest[TypeOffset..], checksum) is { } found)
@@ -66,13 +70,13 @@ internal static class EngineLog
                 }
                 else if (fitsInBlock)
                 {
-                    Span<byte> typeAndData = rest.Slice(TypeOffset, length + 1);
+                    Span<byte> typeAndData = rest.Slice(TypeOffset, TypeBytes + length);
                     FillWithEmptyBatch(typeAndData);
                     BinaryPrimitives.WriteUInt32LittleEndian(rest, ChecksumOf(typeAndData));
                 }
                 else
                 {
-                    break; // more than one byte is damaged, or the log was cut
+                    break; // the length and the data are both damaged, or the log was cut
                 }
 
                 BinaryPrimitives.WriteUInt16LittleEndian(rest[LengthOffset..], (ushort)length);
@@ -88,10 +92,11 @@ internal static class EngineLog
     private static bool StartsWithRecord(ReadOnlySpan<byte> rest) =>
         rest.Length >= HeaderBytes && rest[..HeaderBytes].ContainsAnyExcept((byte)0);
 
+    // Writes the type, a batch header of zeros (no operations are counted), and no-ops up to the record's end.
     private static void FillWithEmptyBatch(Span<byte> typeAndData)
     {
         typeAndData.Fill(NoOperation);
-        typeAndData[..Math.Min(typeAndData.Length, 1 + BatchHeaderBytes)].Clear();
+        typeAndData[..Math.Min(typeAndData.Length, TypeBytes + BatchHeaderBytes)].Clear();
         typeAndData[0] = FullRecordType;
     }
 
@@ -104,7 +109,7 @@ internal static class EngineLog
             sum = BitOperations.Crc32C(sum, typeAndData[i]);
             if (Masked(sum) == checksum)
             {
-                return i;
+                return i; // the bytes 0 to i match: the type, and i bytes of data
             }
         }
 
@@ -128,6 +133,6 @@ internal static class EngineLog
         return Masked(sum);
     }
 
-    // The stored form, from RocksDB's util/crc32c.h.
+    // Converts a running CRC-32C into the form that the log stores. The constants are from RocksDB's util/crc32c.h.
     private static uint Masked(uint sum) => BitOperations.RotateRight(~sum, 15) + 0xA282EAD8;
 }

@@ -2,10 +2,13 @@ using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 
-/// <summary>Configures the engine so that its memory is bounded for any number of keys.</summary>
+/// <summary>
+/// Configures RocksDB (the engine) so that its memory is bounded for any number of keys. A "family" is a column family,
+/// a "table" is one of RocksDB's sorted files, and the WAL is its write-ahead log.
+/// </summary>
 internal static class EngineOptions
 {
-    // Constants of c.h.
+    // Values of enums in RocksDB's C header, c.h.
     private const int PointInTimeRecovery = 2;
     private const int WarnLevel = 2;
     private const int TwoLevelIndex = 2;
@@ -13,17 +16,18 @@ internal static class EngineOptions
     private const int Lz4 = 4;
 
     private const uint MiB = 1 << 20;
-    private const uint WriteBufferBytes = 32 * MiB; // all families together; then the engine flushes the largest
-    private const uint MaxLogBytes = 128 * MiB; // limits the replay when the store opens
+    private const uint TotalWriteBufferBytes = 32 * MiB; // if exceeded, the engine flushes the largest buffer
+    private const uint MaxWalBytes = 128 * MiB; // limits the replay when the store opens
     private const int MaxOpenFiles = 512;
-    private const double UnflushedBloomRatio = 0.02; // of the family's write buffer
+    private const double UnflushedBloomRatio = 0.02; // size of the Bloom filter, as a share of the write buffer
 
-    // Number of new change index files that the engine merges at once. During a sync each file spans all sequences, so
-    // smaller merges would rewrite most rows many times. RocksDB slows down writes at 20 files.
+    // The number of new table files of the change index that the engine compacts at once. A learner's full sync writes
+    // entries in key order, so each new file has sequences from the whole range and overlaps all others. Compacting
+    // fewer at once would rewrite most rows many times. The number stays below 20, where RocksDB slows down writes.
     private const int ChangeFilesPerMerge = 16;
 
     private const int DeletionWindowRows = 8192;
-    private const uint FilterPartBytes = 8 << 10;
+    private const uint FilterPartitionBytes = 8 << 10;
     private const int BloomBitsPerKey = 10; // about 1 % false positives
 
     public static string Name(ColumnFamily family) =>
@@ -47,20 +51,23 @@ internal static class EngineOptions
         Native.rocksdb_options_set_create_if_missing(handle, 1);
         Native.rocksdb_options_set_create_missing_column_families(handle, 1);
         Native.rocksdb_options_set_paranoid_checks(handle, 1);
-        Native.rocksdb_options_set_allow_concurrent_memtable_write(handle, 0); // there is only one writer thread
+        Native.rocksdb_options_set_allow_concurrent_memtable_write(handle, 0); // only one thread writes
 
-        // Drops an incomplete end of the log. The durable watermark shows whether synced writes were lost with it.
+        // The engine drops an incomplete end of its WAL when it opens. The durable watermark (see DataDirectory)
+        // records how far the WAL must reach, and so shows whether fsynced writes were lost with that end.
         Native.rocksdb_options_set_wal_recovery_mode(handle, PointInTimeRecovery);
 
-        // The engine records each complete log and its length in the manifest. It then refuses to open if one of them
-        // is missing or cut. The newest log is not recorded there; the durable watermark covers its end.
+        // The engine records each finished WAL file and its length in its manifest (its list of files). It then refuses
+        // to open if one is missing or cut. The newest WAL file is not recorded there; the durable watermark covers it.
         Native.rocksdb_options_set_track_and_verify_wals_in_manifest(handle, 1);
         Native.rocksdb_options_set_max_open_files(handle, MaxOpenFiles);
-        Native.rocksdb_options_set_max_total_wal_size(handle, MaxLogBytes);
-        Native.rocksdb_options_set_db_write_buffer_size(handle, WriteBufferBytes);
+        Native.rocksdb_options_set_max_total_wal_size(handle, MaxWalBytes);
+        Native.rocksdb_options_set_db_write_buffer_size(handle, TotalWriteBufferBytes);
         Native.rocksdb_options_set_max_background_compactions(handle, 2);
         Native.rocksdb_options_set_max_background_flushes(handle, 1);
         Native.rocksdb_options_set_bytes_per_sync(handle, MiB);
+
+        // These four settings concern the engine's text log, the file LOG.
         Native.rocksdb_options_set_info_log_level(handle, WarnLevel);
         Native.rocksdb_options_set_max_log_file_size(handle, MiB);
         Native.rocksdb_options_set_keep_log_file_num(handle, 2);
@@ -89,11 +96,12 @@ internal static class EngineOptions
             Native.rocksdb_options_set_memtable_whole_key_filtering(handle, 1);
         }
 
-        // A scan steps over each deleted row. Therefore compact files with many deletions in a row early.
+        // A scan has to step over each deleted row that is not yet compacted. So the engine compacts a file early if
+        // half of any DeletionWindowRows consecutive rows are deletions, or half of the whole file.
         Native.rocksdb_options_add_compact_on_deletion_collector_factory_del_ratio(
             handle,
-            DeletionWindowRows,
-            DeletionWindowRows / 2,
+            windowRows: DeletionWindowRows,
+            deletions: DeletionWindowRows / 2,
             ratio: 0.5
         );
         if (family == ColumnFamily.Changes)
@@ -106,33 +114,34 @@ internal static class EngineOptions
         bool isCompressed = family is not (ColumnFamily.Pending or ColumnFamily.Changes);
         Native.rocksdb_options_set_compression(handle, isCompressed ? Lz4 : NoCompression);
         Native.rocksdb_options_set_level_compaction_dynamic_level_bytes(handle, 1);
-        Native.rocksdb_options_set_write_buffer_size(handle, BufferBytes(family));
+        Native.rocksdb_options_set_write_buffer_size(handle, WriteBufferBytesOf(family));
         Native.rocksdb_options_set_max_write_buffer_number(handle, 3);
         return options;
     }
 
     private static void SetTableOptions(nint options, nint cache)
     {
-        nint table = Native.rocksdb_block_based_options_create();
-        Native.rocksdb_block_based_options_set_block_cache(table, cache);
-        Native.rocksdb_block_based_options_set_block_size(table, 8 << 10);
-        Native.rocksdb_block_based_options_set_format_version(table, 5);
+        nint tableOptions = Native.rocksdb_block_based_options_create();
+        Native.rocksdb_block_based_options_set_block_cache(tableOptions, cache);
+        Native.rocksdb_block_based_options_set_block_size(tableOptions, 8 << 10);
+        Native.rocksdb_block_based_options_set_format_version(tableOptions, 5);
         nint filter = Native.rocksdb_filterpolicy_create_bloom_full(BloomBitsPerKey);
-        Native.rocksdb_block_based_options_set_filter_policy(table, filter); // takes ownership
-        Native.rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1);
-        Native.rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1);
-        Native.rocksdb_block_based_options_set_index_type(table, TwoLevelIndex);
+        Native.rocksdb_block_based_options_set_filter_policy(tableOptions, filter); // the engine frees the filter
+        Native.rocksdb_block_based_options_set_cache_index_and_filter_blocks(tableOptions, 1);
+        Native.rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(tableOptions, 1);
+        Native.rocksdb_block_based_options_set_index_type(tableOptions, TwoLevelIndex);
 
         // The filter of a large file can be larger than a shard of the block cache. Without partitions, each look-up
         // would then read the whole filter from disk.
-        Native.rocksdb_block_based_options_set_partition_filters(table, 1);
-        Native.rocksdb_block_based_options_set_metadata_block_size(table, FilterPartBytes);
-        Native.rocksdb_options_set_block_based_table_factory(options, table);
-        Native.rocksdb_block_based_options_destroy(table);
+        Native.rocksdb_block_based_options_set_partition_filters(tableOptions, 1);
+        Native.rocksdb_block_based_options_set_metadata_block_size(tableOptions, FilterPartitionBytes);
+        Native.rocksdb_options_set_block_based_table_factory(options, tableOptions);
+        Native.rocksdb_block_based_options_destroy(tableOptions);
     }
 
-    // Inserting is faster in a small buffer. This matters for the change index, because a sync inserts in random order.
-    private static uint BufferBytes(ColumnFamily family) =>
+    // Inserting is faster in a small buffer. This matters for the change index, because a learner's full sync inserts
+    // its sequences in random order.
+    private static uint WriteBufferBytesOf(ColumnFamily family) =>
         family switch
         {
             ColumnFamily.Entries or ColumnFamily.Values => 16 * MiB,

@@ -3,10 +3,17 @@ using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 
-/// <summary>Repairs the files of a store that the engine cannot open.</summary>
+/// <summary>
+/// Repairs the files of a store that RocksDB (the engine) cannot open. The engine keeps rows in table files
+/// (<c>*.sst</c>) and write-ahead logs (<c>*.log</c>). A manifest lists them, and the file <c>CURRENT</c> names the
+/// manifest.
+/// </summary>
 internal static class EngineRepair
 {
-    /// <summary>True if <see cref="Run"/> has already changed the folder. A second run recovers nothing more.</summary>
+    /// <summary>
+    /// Returns true if <see cref="Run"/> has already changed the folder, which its subfolder <c>lost</c> shows. A
+    /// second run recovers nothing more.
+    /// </summary>
     public static bool HasRun(string path) => Directory.Exists(Path.Combine(path, "lost"));
 
     /// <summary>Points <c>CURRENT</c> to the newest manifest. Returns false if there is none.</summary>
@@ -26,8 +33,9 @@ internal static class EngineRepair
     }
 
     /// <summary>
-    /// Writes a new manifest from the table files and logs that can be read. The engine moves all others to the folder
-    /// <c>lost</c>. Older rows can reappear then, so the reader has to compare versions with the change index.
+    /// Writes a new manifest from the table files and write-ahead logs that can be read. The engine moves all others to
+    /// the folder <c>lost</c>. If the newest row of a key was in such a file, an older row reappears. So the caller has
+    /// to compare each entry's version with the change index.
     /// </summary>
     /// <exception cref="RocksDbException">The folder cannot be repaired.</exception>
     public static void Run(string path)
@@ -37,20 +45,21 @@ internal static class EngineRepair
             EngineLog.SkipDamage(log);
         }
 
-        AddFamilies(path);
+        AddEmptyTableFiles(path);
         using DatabaseOptions options = EngineOptions.Database();
         nint error = 0;
         Native.rocksdb_repair_db(options.Handle, path, ref error);
         RocksDbException.ThrowIf(error);
     }
 
-    // The engine's repair learns the families only from table files, and drops the logged rows of a family without one.
-    // Therefore this creates a table without data for each family in a temporary database, and moves it into the store.
-    private static void AddFamilies(string path)
+    // The engine's repair learns the column families only from table files. If a family has none, the repair drops that
+    // family's rows from the write-ahead logs. So this creates a table file without data for each family in a temporary
+    // database, and moves these files into the store.
+    private static void AddEmptyTableFiles(string path)
     {
-        string folder = Path.Combine(path, "families");
-        Directory.CreateDirectory(folder);
-        using (RocksDb db = RocksDb.Open(folder, blockCacheBytes: 1 << 20))
+        string temporaryFolder = Path.Combine(path, "families");
+        Directory.CreateDirectory(temporaryFolder);
+        using (RocksDb db = RocksDb.Open(temporaryFolder, blockCacheBytes: 1 << 20))
         {
             var engine = new Engine(db, onFailed: static (_, _) => { });
             using var batch = new WriteBatch();
@@ -63,15 +72,15 @@ internal static class EngineRepair
             engine.Flush();
         }
 
-        long nextNumber = Directory.EnumerateFiles(path).Select(static file => NumberOf(file)).Max() + 1;
-        foreach (string table in Directory.EnumerateFiles(folder, "*.sst"))
+        long nextFileNumber = Directory.EnumerateFiles(path).Select(static file => NumberOf(file)).Max() + 1;
+        foreach (string tableFile in Directory.EnumerateFiles(temporaryFolder, "*.sst"))
         {
-            string name = string.Create(CultureInfo.InvariantCulture, $"{nextNumber:000000}.sst");
-            File.Move(table, Path.Combine(path, name));
-            nextNumber++;
+            string name = string.Create(CultureInfo.InvariantCulture, $"{nextFileNumber:000000}.sst");
+            File.Move(tableFile, Path.Combine(path, name));
+            nextFileNumber++;
         }
 
-        Directory.Delete(folder, recursive: true);
+        Directory.Delete(temporaryFolder, recursive: true);
     }
 
     // Returns 0 if the file's name is not a number.

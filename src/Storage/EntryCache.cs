@@ -7,23 +7,28 @@ namespace Diststore.Storage;
 /// <summary>
 /// Recently read entries, bounded in bytes. A hit does not call the storage engine. Thread-safe.
 /// <para>
-/// A reader must not add an entry that a writer has just replaced. So the reader notes the key's generation before it
-/// reads the engine, and the cache accepts the entry only if the generation is still the same. The writer increases the
-/// generation after its batch has become visible. It removes the keys before the batch becomes visible. Otherwise a
-/// reader could see a new entry in the engine and then the old one here.
+/// A reader must not add an entry that a writer has just replaced. So each key has a <em>generation</em>, a counter
+/// that the writer raises after a change of the key has become visible in RocksDB (the engine). The reader notes the
+/// generation before it reads the engine, and the cache accepts the entry only if the generation is still the same.
+/// </para>
+/// <para>
+/// The writer removes a key from the cache before its change becomes visible. Otherwise a reader could see the new
+/// entry in the engine and then the old one here.
 /// </para>
 /// </summary>
 /// <param name="maxBytes">The limit for the sum of <see cref="Entry.SizeBytes"/>.</param>
 internal sealed class EntryCache(long maxBytes)
 {
-    private const int Stripes = 1024; // a power of two; the keys of a stripe share a generation
+    // Keys are divided by their hash into this many groups, the stripes. The keys of a stripe share one generation. A
+    // power of two.
+    private const int Stripes = 1024;
     private const int MaxKeysOneByOne = 2048; // a larger change, such as a page of a sync, clears the cache
 
     private readonly Lock _lock = new();
     private readonly SieveTable<SieveSlot> _entries = new(maxBytes); // written under _lock
     private readonly int[] _generations = new int[Stripes]; // written under _lock
-    private readonly int[] _changing = new int[Stripes]; // the number of keys being replaced; guarded by _lock
-    private bool _allChanging; // guarded by _lock
+    private readonly int[] _changingKeysByStripe = new int[Stripes]; // guarded by _lock
+    private bool _areAllKeysChanging; // guarded by _lock
 
     /// <summary>The sum of <see cref="Entry.SizeBytes"/>.</summary>
     public long Bytes => _entries.Bytes;
@@ -56,7 +61,7 @@ internal sealed class EntryCache(long maxBytes)
         int stripe = StripeOf(entry.Key);
         lock (_lock)
         {
-            bool isChanging = _allChanging || _changing[stripe] != 0;
+            bool isChanging = _areAllKeysChanging || _changingKeysByStripe[stripe] != 0;
             bool isCurrent = !isChanging && _generations[stripe] == generation;
             if (isCurrent && !_entries.TryGet(entry.Key, out _))
             {
@@ -72,14 +77,14 @@ internal sealed class EntryCache(long maxBytes)
         {
             if (keys.Count > MaxKeysOneByOne)
             {
-                _allChanging = true;
+                _areAllKeysChanging = true;
                 _entries.Clear();
                 return;
             }
 
             foreach (string key in keys)
             {
-                _changing[StripeOf(key)]++;
+                _changingKeysByStripe[StripeOf(key)]++;
                 _entries.Remove(key);
             }
         }
@@ -92,7 +97,7 @@ internal sealed class EntryCache(long maxBytes)
         {
             if (keys.Count > MaxKeysOneByOne)
             {
-                _allChanging = false;
+                _areAllKeysChanging = false;
                 for (int i = 0; i < Stripes; i++)
                 {
                     _generations[i]++;
@@ -104,7 +109,7 @@ internal sealed class EntryCache(long maxBytes)
             foreach (string key in keys)
             {
                 int stripe = StripeOf(key);
-                _changing[stripe]--;
+                _changingKeysByStripe[stripe]--;
                 _generations[stripe]++;
             }
         }

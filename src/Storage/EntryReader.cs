@@ -6,33 +6,41 @@ using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 
-/// <summary>Reads the keys that a caller names: from the cache, the engine's memory or the disk. Thread-safe.</summary>
+/// <summary>
+/// Reads the entries of given keys. It tries the store's <see cref="EntryCache"/>, then the memory of RocksDB (the
+/// engine), and then the disk. A <em>head</em> is an entry without its value. Thread-safe.
+/// </summary>
 internal sealed class EntryReader : IDisposable
 {
-    // Concurrent reads. A multi-key read is split into as many parts, because disks serve several requests at a time.
-    private const int PointReadThreads = 4;
+    // The numbers of threads that read whole entries and heads from disk. A read of many keys is split among all
+    // threads of its kind, because disks serve several requests at a time.
+    private const int EntryReadThreads = 4;
 
     private const int HeadReadThreads = 2;
 
-    // Larger values are copied on the read threads, so that they do not block the caller's scheduler.
+    // The most bytes of values that one call copies on the caller's thread. More are left to the read threads even if
+    // they are in memory, so that copying does not block the caller's scheduler.
     private const int MaxCallerThreadBytes = 64 * 1024;
 
-    private readonly ReadThreads _pointReads;
+    private readonly ReadThreads _entryReads;
     private readonly SingleFlightReads _singleFlight;
-    private readonly ReadThreads _headReads; // separate, because writes need heads and must not wait for large values
+
+    // Heads have their own threads, because the primary reads heads to evaluate writes. Writes must not wait behind
+    // reads of large values.
+    private readonly ReadThreads _headReads;
     private readonly Engine _engine;
-    private readonly EntryRows _entries;
+    private readonly EntryRows _entryRows;
     private readonly EntryCache _cache;
-    private readonly Func<StoreState> _state;
+    private readonly Func<StoreState> _getState;
 
     public EntryReader(Engine engine, EntryRows entries, EntryCache cache, Func<StoreState> state, string nodeName)
     {
         _engine = engine;
-        _entries = entries;
+        _entryRows = entries;
         _cache = cache;
-        _state = state;
-        _pointReads = new ReadThreads($"store-read {nodeName}", PointReadThreads);
-        _singleFlight = new SingleFlightReads(_pointReads, (family, key) =>
+        _getState = state;
+        _entryReads = new ReadThreads($"store-read {nodeName}", EntryReadThreads);
+        _singleFlight = new SingleFlightReads(_entryReads, (family, key) =>
             _engine.Use(() => ReadFromDisk(family, key))
         );
         _headReads = new ReadThreads($"store-head {nodeName}", HeadReadThreads);
@@ -43,6 +51,10 @@ internal sealed class EntryReader : IDisposable
             ? new ValueTask<Entry?>(entry)
             : ReadEngineAsync(ColumnFamily.Entries, key);
 
+    /// <summary>
+    /// Reads an entry without waiting. Returns false if that needs a read thread, or if the store is closing. If the
+    /// key has no entry, returns true and a null entry.
+    /// </summary>
     public bool TryRead(string key, out Entry? entry)
     {
         if (_cache.TryGet(key, out entry))
@@ -69,6 +81,10 @@ internal sealed class EntryReader : IDisposable
         }
     }
 
+    /// <summary>
+    /// Returns the entries of the first keys that fit into <paramref name="maxBytes"/>, and at least that of the first
+    /// key.
+    /// </summary>
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes)
     {
         ArgumentNullException.ThrowIfNull(keys);
@@ -78,7 +94,7 @@ internal sealed class EntryReader : IDisposable
         {
             if (!_cache.TryGet(keys[i], out entries[i]))
             {
-                return ReadManyEngineAsync(keys, maxBytes);
+                return ReadManyFromEngineAsync(keys, maxBytes);
             }
 
             bytes += entries[i]!.SizeBytes;
@@ -92,14 +108,14 @@ internal sealed class EntryReader : IDisposable
     }
 
     // Reads the heads first. They have the sizes of the values, so only values that fit are read.
-    private async ValueTask<ManyEntries> ReadManyEngineAsync(IReadOnlyList<string> keys, long maxBytes)
+    private async ValueTask<ManyEntries> ReadManyFromEngineAsync(IReadOnlyList<string> keys, long maxBytes)
     {
         IReadOnlyList<EntryHead?> heads = await ReadHeadsAsync(keys);
         int count = CountThatFit(heads, SizeBytes, maxBytes);
         var entries = new Entry?[count];
-        int[] onDisk = _engine.Use(() => ReadManyFromMemory(keys, heads, entries));
+        int[] leftForThreads = _engine.Use(() => ReadManyFromMemory(keys, heads, entries));
         void ReadEntry(int i) => entries[i] = ReadFromDisk(ColumnFamily.Entries, keys[i]);
-        await ReadInParallelAsync(_pointReads, PointReadThreads, onDisk, ReadEntry);
+        await ReadInParallelAsync(_entryReads, EntryReadThreads, leftForThreads, ReadEntry);
 
         // Checks again, because values may have grown since the heads were read.
         count = CountThatFit(entries, static entry => entry?.SizeBytes ?? 0, maxBytes);
@@ -110,7 +126,7 @@ internal sealed class EntryReader : IDisposable
     // read.
     private int[] ReadManyFromMemory(IReadOnlyList<string> keys, IReadOnlyList<EntryHead?> heads, Entry?[] entries)
     {
-        var onDisk = new List<int>();
+        var leftForThreads = new List<int>();
         long uncachedBytes = 0;
         for (int i = 0; i < entries.Length; i++)
         {
@@ -125,11 +141,11 @@ internal sealed class EntryReader : IDisposable
                 || !TryReadFromMemory(ColumnFamily.Entries, keys[i], out entries[i])
             )
             {
-                onDisk.Add(i);
+                leftForThreads.Add(i);
             }
         }
 
-        return [.. onDisk];
+        return [.. leftForThreads];
     }
 
     // Returns how many of the first items fit into `maxBytes`. The first item always counts, so that callers make
@@ -149,6 +165,7 @@ internal sealed class EntryReader : IDisposable
         return items.Count;
     }
 
+    /// <summary>Like <see cref="ReadManyAsync"/>, but all entries are from one state of the store.</summary>
     public async ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes)
     {
         ArgumentNullException.ThrowIfNull(keys);
@@ -177,23 +194,25 @@ internal sealed class EntryReader : IDisposable
             }
 
             int[] all = [.. Enumerable.Range(0, keys.Count)];
-            await ReadInParallelAsync(_pointReads, PointReadThreads, all, ReadRow);
+            await ReadInParallelAsync(_entryReads, EntryReadThreads, all, ReadRow);
 
             // Reads only the long values that fit.
             int count = CountThatFit(rows, SizeBytes, maxBytes);
             var entries = new Entry?[count];
-            var onDisk = new List<int>();
+            var leftForThreads = new List<int>();
             for (int i = 0; i < count; i++)
             {
                 entries[i] = rows[i].Entry;
-                if (rows[i].Head is { } head && !TryGetCached(head, out entries[i]))
+
+                // A row is parsed into a head only if its value is long and has a row of its own.
+                if (rows[i].Head is { } head && !TryGetCachedVersion(head, out entries[i]))
                 {
-                    onDisk.Add(i);
+                    leftForThreads.Add(i);
                 }
             }
 
-            void ReadEntry(int i) => entries[i] = _entries.Read(keys[i], RowFormat.Key(keys[i]), options);
-            await ReadInParallelAsync(_pointReads, PointReadThreads, [.. onDisk], ReadEntry);
+            void ReadEntry(int i) => entries[i] = _entryRows.Read(keys[i], RowFormat.Key(keys[i]), options);
+            await ReadInParallelAsync(_entryReads, EntryReadThreads, [.. leftForThreads], ReadEntry);
             return new ManyEntries(entries);
         }
         finally
@@ -207,12 +226,12 @@ internal sealed class EntryReader : IDisposable
     // are too large.
     private ManyEntries? ReadWithoutSnapshot(IReadOnlyList<string> keys, long maxBytes)
     {
-        long applied = _state().Applied.Sequence;
+        long appliedAtStart = _getState().Applied.Sequence;
         long bytesLeft = Math.Min(maxBytes, MaxCallerThreadBytes);
         var entries = new Entry?[keys.Count];
         for (int i = 0; i < entries.Length; i++)
         {
-            if (!TryRead(keys[i], out Entry? entry) || entry?.Version.Sequence > applied)
+            if (!TryRead(keys[i], out Entry? entry) || entry?.Version.Sequence > appliedAtStart)
             {
                 return null;
             }
@@ -225,8 +244,9 @@ internal sealed class EntryReader : IDisposable
             }
         }
 
-        // A key without an entry may have had a later tombstone, which was collected meanwhile.
-        return _state().CompactedThrough <= applied ? new ManyEntries(entries) : null;
+        // A key that was found without an entry may have been deleted after the read began, and its tombstone removed
+        // since. The loop cannot notice that, but such a removal raises CompactedThrough above `appliedAtStart`.
+        return _getState().CompactedThrough <= appliedAtStart ? new ManyEntries(entries) : null;
     }
 
     private static long SizeBytes(StoredEntry row) => row.Entry?.SizeBytes ?? SizeBytes(row.Head);
@@ -235,32 +255,32 @@ internal sealed class EntryReader : IDisposable
     private static long SizeBytes(EntryHead? head) => head is null ? 0 : head.SizeBytes + (long)head.ValueBytes;
 
     // The cache has the latest entries, not those of a snapshot. But an entry with the same version is the same entry.
-    private bool TryGetCached(EntryHead head, out Entry? entry) =>
+    private bool TryGetCachedVersion(EntryHead head, out Entry? entry) =>
         _cache.TryGet(head.Key, out entry) && entry.Version == head.Version;
 
     public async ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys)
     {
         ArgumentNullException.ThrowIfNull(keys);
         var heads = new EntryHead?[keys.Count];
-        int[] onDisk = _engine.Use(() => ReadHeadsFromMemory(keys, heads));
-        await ReadInParallelAsync(_headReads, HeadReadThreads, onDisk, i => heads[i] = ReadHeadFromDisk(keys[i]));
+        int[] leftForThreads = _engine.Use(() => ReadHeadsFromMemory(keys, heads));
+        await ReadInParallelAsync(_headReads, HeadReadThreads, leftForThreads, i => heads[i] = ReadHeadFromDisk(keys[i]));
         return heads;
     }
 
     // Fills `heads` from the cache and the engine's memory. Returns the indexes of those that need the disk.
     private int[] ReadHeadsFromMemory(IReadOnlyList<string> keys, EntryHead?[] heads)
     {
-        List<int>? onDisk = null;
+        List<int>? leftForThreads = null;
         for (int i = 0; i < heads.Length; i++)
         {
             if (!TryReadHeadFromMemory(keys[i], out heads[i]))
             {
-                onDisk ??= [];
-                onDisk.Add(i);
+                leftForThreads ??= [];
+                leftForThreads.Add(i);
             }
         }
 
-        return onDisk?.ToArray() ?? [];
+        return leftForThreads?.ToArray() ?? [];
     }
 
     private EntryHead? ReadHeadFromDisk(string key) =>
@@ -268,7 +288,7 @@ internal sealed class EntryReader : IDisposable
 
     public void Dispose()
     {
-        _pointReads.Dispose();
+        _entryReads.Dispose();
         _headReads.Dispose();
     }
 
@@ -297,6 +317,7 @@ internal sealed class EntryReader : IDisposable
         await Task.WhenAll(reads);
     }
 
+    /// <summary>Reads an entry or a local-only entry from the engine, without looking in the cache.</summary>
     public ValueTask<Entry?> ReadEngineAsync(ColumnFamily family, string key)
     {
         ArgumentNullException.ThrowIfNull(key);
@@ -330,9 +351,9 @@ internal sealed class EntryReader : IDisposable
         try
         {
             int generation = _cache.GenerationOf(key);
-            ReadOnlySpan<byte> bytes = rented.AsSpan(0, Encoding.UTF8.GetBytes(key, rented));
-            bool isRead = _entries.TryReadFromMemory(family, key, bytes, MaxCallerThreadBytes, out entry);
-            entry = isRead ? AddToCache(family, entry, generation) : null;
+            ReadOnlySpan<byte> encodedKey = rented.AsSpan(0, Encoding.UTF8.GetBytes(key, rented));
+            bool isRead = _entryRows.TryReadFromMemory(family, key, encodedKey, MaxCallerThreadBytes, out entry);
+            entry = isRead ? OfferToCache(family, entry, generation) : null;
             return isRead;
         }
         finally
@@ -352,8 +373,8 @@ internal sealed class EntryReader : IDisposable
         byte[] rented = ArrayPool<byte>.Shared.Rent(Encoding.UTF8.GetMaxByteCount(key.Length));
         try
         {
-            ReadOnlySpan<byte> bytes = rented.AsSpan(0, Encoding.UTF8.GetBytes(key, rented));
-            return _engine.TryGetFromMemory(ColumnFamily.Entries, bytes, row => RowFormat.ReadHead(key, row), out head);
+            ReadOnlySpan<byte> encodedKey = rented.AsSpan(0, Encoding.UTF8.GetBytes(key, rented));
+            return _engine.TryGetFromMemory(ColumnFamily.Entries, encodedKey, row => RowFormat.ReadHead(key, row), out head);
         }
         finally
         {
@@ -364,15 +385,17 @@ internal sealed class EntryReader : IDisposable
     private Entry? ReadFromDisk(ColumnFamily family, string key)
     {
         int generation = _cache.GenerationOf(key);
-        byte[] bytes = RowFormat.Key(key);
+        byte[] encodedKey = RowFormat.Key(key);
         Entry? entry =
             family == ColumnFamily.Entries
-                ? _entries.Read(key, bytes)
-                : _engine.Get(family, bytes, row => RowFormat.ReadEntry(key, row));
-        return AddToCache(family, entry, generation);
+                ? _entryRows.Read(key, encodedKey)
+                : _engine.Get(family, encodedKey, row => RowFormat.ReadEntry(key, row));
+        return OfferToCache(family, entry, generation);
     }
 
-    private Entry? AddToCache(ColumnFamily family, Entry? entry, int generation)
+    // Offers the entry to the cache, unless it is local-only, and returns it. `generation` is the key's generation from
+    // before the read. The cache refuses the entry if a write has raised the generation since.
+    private Entry? OfferToCache(ColumnFamily family, Entry? entry, int generation)
     {
         if (entry is not null && family == ColumnFamily.Entries)
         {

@@ -5,28 +5,30 @@ using Diststore.Storage.Bindings;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Reads entries. A short value is in the entry's row. A long one has a row in another family, so that scans of heads
-/// need not read it. One batch writes both rows, and the row of the value has the version that it belongs to.
+/// Reads entries from their rows in RocksDB (the engine). A short value is in the entry's row. A long one has a row in
+/// another column family, so that listings need not read it. The entry's row then yields only the <em>head</em>, the
+/// entry without its value. One atomic write stores both rows, and the value's row names the version that it belongs
+/// to.
 /// </summary>
 internal sealed class EntryRows(Engine engine)
 {
     /// <summary>Returns the current entry of a key, or <see langword="null"/>. May read from disk.</summary>
-    public Entry? Read(string key, ReadOnlySpan<byte> keyBytes)
+    public Entry? Read(string key, ReadOnlySpan<byte> encodedKey)
     {
-        if (TryRead(key, keyBytes, options: null, out Entry? entry))
+        if (TryRead(key, encodedKey, options: null, out Entry? entry))
         {
             return entry;
         }
 
         // A write replaced the entry between the reads of its row and its value. That cannot happen in a snapshot.
         using Snapshot snapshot = engine.Snapshot();
-        return Read(key, keyBytes, new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot));
+        return Read(key, encodedKey, new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot));
     }
 
     /// <summary>Returns the entry of a key in the snapshot of <paramref name="options"/>, or null.</summary>
-    public Entry? Read(string key, ReadOnlySpan<byte> keyBytes, EngineReadOptions options)
+    public Entry? Read(string key, ReadOnlySpan<byte> encodedKey, EngineReadOptions options)
     {
-        if (!TryRead(key, keyBytes, options, out Entry? entry))
+        if (!TryRead(key, encodedKey, options, out Entry? entry))
         {
             throw MissingValue(key);
         }
@@ -35,7 +37,7 @@ internal sealed class EntryRows(Engine engine)
     }
 
     /// <summary>Returns the entry of a row that was read in the snapshot of <paramref name="options"/>.</summary>
-    public Entry Read(string key, ReadOnlySpan<byte> keyBytes, ReadOnlySpan<byte> row, EngineReadOptions options)
+    public Entry Read(string key, ReadOnlySpan<byte> encodedKey, ReadOnlySpan<byte> row, EngineReadOptions options)
     {
         StoredEntry stored = RowFormat.Read(key, row);
         if (stored.Entry is not null)
@@ -43,30 +45,34 @@ internal sealed class EntryRows(Engine engine)
             return stored.Entry;
         }
 
-        return ReadWithValue(stored.Head!, keyBytes, options) ?? throw MissingValue(key);
+        return ReadWithValue(stored.Head!, encodedKey, options) ?? throw MissingValue(key);
     }
 
     /// <summary>Reads an entry from memory. Returns false if this needs the disk or if the value is too long.</summary>
     public bool TryReadFromMemory(
         ColumnFamily family,
         string key,
-        ReadOnlySpan<byte> keyBytes,
+        ReadOnlySpan<byte> encodedKey,
         int maxValueBytes,
         out Entry? entry
     )
     {
         bool isRowRead = engine.TryGetFromMemory(
             family,
-            keyBytes,
-            row => ReadBounded(maxValueBytes, key, row),
+            encodedKey,
+            row => ReadEntryOrHead(maxValueBytes, key, row),
             out StoredEntry stored
         );
         entry = stored.Entry;
+
+        // Without a head there is nothing more to read: the entry is complete, the key has no row, or the row is on
+        // disk.
         if (!isRowRead || stored.Head is not { } head)
         {
             return isRowRead;
         }
 
+        // For a local-only entry, a head means that its row was too long.
         if (family != ColumnFamily.Entries || head.ValueBytes > maxValueBytes)
         {
             return false;
@@ -74,10 +80,12 @@ internal sealed class EntryRows(Engine engine)
 
         bool isInMemory = engine.TryGetFromMemory(
             ColumnFamily.Values,
-            keyBytes,
+            encodedKey,
             row => RowFormat.ReadValue(head.Version, row),
             out byte[]? value
         );
+
+        // The value is also null if a write has replaced the entry between the two reads.
         if (!isInMemory || value is null)
         {
             return false;
@@ -87,8 +95,9 @@ internal sealed class EntryRows(Engine engine)
         return true;
     }
 
-    // Returns only the head of a long row. Only local-only entries have such rows, because they include long values.
-    private static StoredEntry ReadBounded(int maxValueBytes, string key, ReadOnlySpan<byte> row)
+    // Returns only the head if the row is longer than `maxValueBytes`, so that the value is not copied. Only local-only
+    // entries have such long rows, because their values never get a row of their own.
+    private static StoredEntry ReadEntryOrHead(int maxValueBytes, string key, ReadOnlySpan<byte> row)
     {
         if (row.Length > maxValueBytes)
         {
@@ -99,24 +108,24 @@ internal sealed class EntryRows(Engine engine)
     }
 
     // Returns false if the entry has a separate value, and the row of that value is missing or has another version.
-    private bool TryRead(string key, ReadOnlySpan<byte> keyBytes, EngineReadOptions? options, out Entry? entry)
+    private bool TryRead(string key, ReadOnlySpan<byte> encodedKey, EngineReadOptions? options, out Entry? entry)
     {
-        StoredEntry stored = engine.Get(ColumnFamily.Entries, keyBytes, row => RowFormat.Read(key, row), options);
+        StoredEntry stored = engine.Get(ColumnFamily.Entries, encodedKey, row => RowFormat.Read(key, row), options);
         if (stored.Head is null)
         {
             entry = stored.Entry;
             return true;
         }
 
-        entry = ReadWithValue(stored.Head, keyBytes, options);
+        entry = ReadWithValue(stored.Head, encodedKey, options);
         return entry is not null;
     }
 
-    private Entry? ReadWithValue(EntryHead head, ReadOnlySpan<byte> keyBytes, EngineReadOptions? options)
+    private Entry? ReadWithValue(EntryHead head, ReadOnlySpan<byte> encodedKey, EngineReadOptions? options)
     {
         byte[]? value = engine.Get(
             ColumnFamily.Values,
-            keyBytes,
+            encodedKey,
             row => RowFormat.ReadValue(head.Version, row),
             options
         );

@@ -7,26 +7,28 @@ namespace Diststore.Storage;
 /// <summary>The point at which a write operation completes.</summary>
 internal enum CompletionPoint
 {
-    /// <summary>After an fsync of the WAL that includes it. Many operations share one fsync.</summary>
+    /// <summary>
+    /// After an fsync of RocksDB's write-ahead log (WAL) that includes the operation. Many operations share one fsync.
+    /// </summary>
     Synced = 0,
 
     /// <summary>
-    /// Immediately. For writes that a crash may undo. All earlier <see cref="Synced"/> operations are on disk by then.
-    /// A crash truncates the WAL only at its end, so it undoes none of them.
+    /// As soon as it is written, without an fsync. For writes that a crash may undo. All earlier <see cref="Synced"/>
+    /// operations are on disk by then. A crash cuts off only the end of the WAL, so it undoes none of those.
     /// </summary>
     Written = 1,
 }
 
 /// <summary>
-/// Group commit. One thread runs the operations in order, writes one batch for each, and syncs RocksDB's write-ahead
-/// log once for all consecutive ones that need it. The same thread then completes them, and may also run the node's
-/// code that waits for them (<see cref="NodeScheduler.LendThread"/>). So a single write wakes one thread instead of
-/// three.
+/// Group commit. One thread runs the operations in order, and writes one atomic RocksDB batch for each. It fsyncs the
+/// write-ahead log (WAL) once for all consecutive operations that need it. The same thread then completes them, and may
+/// also run the node's code that waits for them (<see cref="NodeScheduler.LendThread"/>). So a single write wakes only
+/// this thread, and no other one to fsync or to continue the caller.
 /// </summary>
 internal sealed class GroupCommitter : IDisposable
 {
-    // The most operations that share one sync. Without a limit, the first would wait as long as others keep coming.
-    private const int MaxUnsynced = 256;
+    // The most operations that share one fsync. Without a limit, the first would wait as long as others keep coming.
+    private const int MaxOperationsPerFsync = 256;
 
     private readonly StoreWriter _writer;
     private readonly Engine _engine;
@@ -36,12 +38,12 @@ internal sealed class GroupCommitter : IDisposable
     private readonly Thread _thread;
 
     // Guarded by itself. Monitor.Wait does not spin, so an idle thread uses no CPU. Each caller waits for its result,
-    // and Core limits the number of callers, so the queue needs no limit.
+    // and the project Core limits the number of callers, so the queue needs no limit.
     private readonly Queue<Operation> _queue = new();
     private bool _isClosed; // guarded by _queue
 
-    private readonly List<Operation> _unsynced = []; // in write order
-    private long _syncedSequence = -1;
+    private readonly List<Operation> _awaitingFsync = []; // in write order
+    private long _fsyncedEngineSequence = -1;
     private volatile StoreState _state;
 
     public GroupCommitter(
@@ -84,7 +86,7 @@ internal sealed class GroupCommitter : IDisposable
         return operation.Task;
     }
 
-    /// <summary>Rejects new operations, completes the queued ones and syncs the log.</summary>
+    /// <summary>Rejects new operations, completes the queued ones and fsyncs the WAL.</summary>
     public void Dispose()
     {
         lock (_queue)
@@ -98,11 +100,11 @@ internal sealed class GroupCommitter : IDisposable
         {
             try
             {
-                FsyncWal();
+                FsyncWalIfChanged();
             }
             catch (StoreFailedException)
             {
-                // Already reported to all waiting callers.
+                // No caller waits for this last fsync, and the engine has already reported its failure.
             }
         }
     }
@@ -112,23 +114,23 @@ internal sealed class GroupCommitter : IDisposable
         NodeScheduler.LendThread();
         while (Dequeue() is { } operation)
         {
-            Write(operation);
-            if (IsSyncDue())
+            RunOperation(operation);
+            if (IsFsyncDue())
             {
-                Sync();
+                FsyncAndComplete();
             }
         }
     }
 
-    // A sync is put off while the next operation can share it.
-    private bool IsSyncDue()
+    // An fsync is put off while the next operation can share it.
+    private bool IsFsyncDue()
     {
-        if (_unsynced.Count == 0)
+        if (_awaitingFsync.Count == 0)
         {
             return false;
         }
 
-        return _unsynced.Count >= MaxUnsynced || !NextNeedsSync();
+        return _awaitingFsync.Count >= MaxOperationsPerFsync || !NextOperationNeedsFsync();
     }
 
     // Waits for the next operation. Returns null once the queue is closed and empty.
@@ -145,7 +147,7 @@ internal sealed class GroupCommitter : IDisposable
         }
     }
 
-    private bool NextNeedsSync()
+    private bool NextOperationNeedsFsync()
     {
         lock (_queue)
         {
@@ -153,23 +155,23 @@ internal sealed class GroupCommitter : IDisposable
         }
     }
 
-    private void Write(Operation operation)
+    private void RunOperation(Operation operation)
     {
         try
         {
             ThrowIfFailed();
             long sequenceBefore = _engine.Sequence;
             operation.Run(_writer);
-            if (operation.Completion == CompletionPoint.Synced && MustWaitForSync(sequenceBefore))
+            if (operation.Completion == CompletionPoint.Synced && MustWaitForFsync(sequenceBefore))
             {
-                _unsynced.Add(operation);
+                _awaitingFsync.Add(operation);
                 return;
             }
         }
         catch (Exception e)
         {
-            // The batch may or may not be in the log. No further batch can follow it safely.
-            operation.Fail(ToFailure(e, "writing"));
+            // The operation's batch may or may not be in the WAL. No further batch can follow it safely.
+            operation.Fail(FailStore(e, "writing"));
             return;
         }
 
@@ -177,11 +179,13 @@ internal sealed class GroupCommitter : IDisposable
         operation.Complete(_state);
     }
 
-    // An operation that wrote nothing still waits for earlier unsynced ones, because its result may depend on them.
-    private bool MustWaitForSync(long sequenceBefore) => _unsynced.Count > 0 || _engine.Sequence != sequenceBefore;
+    // The engine's sequence changes if the operation wrote something. An operation that wrote nothing still waits if
+    // earlier ones await their fsync, because its result may depend on them.
+    private bool MustWaitForFsync(long sequenceBefore) => _awaitingFsync.Count > 0 || _engine.Sequence != sequenceBefore;
 
-    // The engine already knows of a StoreFailedException. Any other exception must end writing too.
-    private StoreFailedException ToFailure(Exception exception, string action)
+    // Returns the failure for the callers, and makes sure that the store accepts no more writes. The engine stopped
+    // writing when it created a StoreFailedException. For any other exception, Engine.Fail does that now.
+    private StoreFailedException FailStore(Exception exception, string action)
     {
         if (exception is StoreFailedException failure)
         {
@@ -191,18 +195,18 @@ internal sealed class GroupCommitter : IDisposable
         return _engine.Fail(action, exception.ToString(), isDamage: false);
     }
 
-    private void Sync()
+    private void FsyncAndComplete()
     {
-        Operation[] operations = [.. _unsynced];
-        _unsynced.Clear();
+        Operation[] operations = [.. _awaitingFsync];
+        _awaitingFsync.Clear();
         try
         {
             ThrowIfFailed();
-            FsyncWal();
+            FsyncWalIfChanged();
         }
         catch (Exception e)
         {
-            StoreFailedException failure = ToFailure(e, "syncing the log");
+            StoreFailedException failure = FailStore(e, "syncing the log");
             Array.ForEach(operations, operation => operation.Fail(failure));
             return;
         }
@@ -211,10 +215,10 @@ internal sealed class GroupCommitter : IDisposable
         Array.ForEach(operations, operation => operation.Complete(_state));
     }
 
-    private void FsyncWal()
+    private void FsyncWalIfChanged()
     {
         long sequence = _engine.Sequence;
-        if (sequence == _syncedSequence)
+        if (sequence == _fsyncedEngineSequence)
         {
             return;
         }
@@ -223,7 +227,7 @@ internal sealed class GroupCommitter : IDisposable
         _engine.FsyncWal();
         _instruments.OnLogSynced(_time.GetElapsedTime(startedAt));
         _directory.MarkSynced(sequence);
-        _syncedSequence = sequence;
+        _fsyncedEngineSequence = sequence;
     }
 
     private void ThrowIfFailed()
@@ -241,7 +245,9 @@ internal sealed class GroupCommitter : IDisposable
         public abstract void Run(StoreWriter writer);
 
         /// <summary>
-        /// Completes the task. If its result is a <see cref="StoreState"/>, <paramref name="published"/> replaces it.
+        /// Completes the task with the operation's result. If that result is a <see cref="StoreState"/>, the caller
+        /// gets <paramref name="published"/> instead. That is the committer's current state, which also includes the
+        /// later operations that shared the fsync.
         /// </summary>
         public abstract void Complete(StoreState published);
 

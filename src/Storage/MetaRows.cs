@@ -6,14 +6,18 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Storage;
 
 /// <summary>
-/// The rows of the meta family: the store's identity and state. Each batch writes one short summary row. The other rows
-/// are written when they change, and again by <see cref="WriteAll"/>.
+/// The rows of the column family <see cref="ColumnFamily.Meta"/>: the store's identity and state. Each write to the
+/// store includes the short summary row, which has the positions and counts. The other rows are written when they
+/// change, and again by <see cref="WriteAll"/>.
 /// </summary>
 internal static class MetaRows
 {
     /// <summary>Increase this if a row changes. A store of another format does not open.</summary>
     public const int Format = 5;
 
+    // The keys of the rows. They are part of the format on disk, so some differ from the names of these properties.
+    // Identity has the format, the cluster's name and the store's id. Candidate is the learner that the primary has
+    // asked to add to the in-sync set. Cursor and SyncedThrough are the progress of a learner's unfinished sync.
     public static ReadOnlySpan<byte> Identity => "identity"u8;
 
     public static ReadOnlySpan<byte> Summary => "point"u8;
@@ -30,6 +34,7 @@ internal static class MetaRows
 
     private static ReadOnlySpan<byte> ClusterIdentity => "cluster"u8;
 
+    /// <summary>Stores a row under its key, <paramref name="name"/>.</summary>
     public delegate void Put(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row);
 
     public static void WriteIdentity(Put put, string clusterId, Guid storeId) =>
@@ -53,7 +58,10 @@ internal static class MetaRows
         WriteIdentity(put, clusterId, storeId);
     }
 
-    /// <summary>Writes the summary, and the rows in which the two states differ.</summary>
+    /// <summary>
+    /// Writes the summary, and the rows in which the two states differ; all rows of the state if <paramref name="old"/>
+    /// is null. <paramref name="row"/> is only a buffer.
+    /// </summary>
     public static void Write(RowWriter row, Put put, StoreState? old, StoreState state)
     {
         WriteSummary(row.Clear(), state);
@@ -161,8 +169,8 @@ internal static class MetaRows
             .Long(state.LocalEntries)
             .Long(state.LiveBytes)
             .Long(state.LocalBytes);
-        WriteRange(row, state.Idempotency);
-        WriteRange(row, state.ShortIdempotency);
+        WriteIdempotencyRange(row, state.Idempotency);
+        WriteIdempotencyRange(row, state.ShortIdempotency);
         row.Long(state.ShortIdempotencyBytes).Long(state.Digest).Position(state.Last);
     }
 
@@ -170,7 +178,8 @@ internal static class MetaRows
     {
         var reader = new RowReader(row);
 
-        // The members are in the order of the row's fields.
+        // The members are in the order of the row's fields. The last field is left to ReadLogEnd, because
+        // StoreState.Last is computed from the pending batches.
         return StoreState.Empty with
         {
             Applied = reader.Position(),
@@ -182,14 +191,17 @@ internal static class MetaRows
             LocalEntries = reader.Long(),
             LiveBytes = reader.Long(),
             LocalBytes = reader.Long(),
-            Idempotency = ReadRange(ref reader),
-            ShortIdempotency = ReadRange(ref reader),
+            Idempotency = ReadIdempotencyRange(ref reader),
+            ShortIdempotency = ReadIdempotencyRange(ref reader),
             ShortIdempotencyBytes = reader.Long(),
             Digest = reader.Long(),
         };
     }
 
-    /// <summary>Returns the end of the log from a summary. The pending batches must reach it.</summary>
+    /// <summary>
+    /// Returns the end of the replicated log as a summary row records it. If the store's pending batches end earlier,
+    /// some of them are lost.
+    /// </summary>
     public static LogPosition ReadLogEnd(ReadOnlySpan<byte> summary)
     {
         const int PositionBytes = 2 * sizeof(long);
@@ -197,10 +209,10 @@ internal static class MetaRows
         return new RowReader(lastField).Position();
     }
 
-    private static void WriteRange(RowWriter row, IdempotencyRange range) =>
+    private static void WriteIdempotencyRange(RowWriter row, IdempotencyRange range) =>
         row.Long(range.Count).Long(range.ExpiredThrough).Long(range.PurgedThrough);
 
-    private static IdempotencyRange ReadRange(ref RowReader reader)
+    private static IdempotencyRange ReadIdempotencyRange(ref RowReader reader)
     {
         long count = reader.Long();
         long expiredThrough = reader.Long();
@@ -268,9 +280,9 @@ internal static class MetaRows
                 .Long(reservation.Duration.Ticks);
         }
 
-        Maintenance[] maintained = [.. Maintenance.All(view.Maintenance)];
-        row.Int(maintained.Length);
-        foreach (Maintenance item in maintained)
+        Maintenance[] maintenances = [.. Maintenance.All(view.Maintenance)];
+        row.Int(maintenances.Length);
+        foreach (Maintenance item in maintenances)
         {
             row.Id(item.StoreId).Long(item.Duration.Ticks);
         }
@@ -280,17 +292,17 @@ internal static class MetaRows
     {
         bool hasReservation = reader.Flag();
         RestartReservation? reservation = hasReservation ? ReadReservation(ref reader) : null;
-        var maintained = new Maintenance[reader.Int()];
-        for (int i = 0; i < maintained.Length; i++)
+        var maintenances = new Maintenance[reader.Int()];
+        for (int i = 0; i < maintenances.Length; i++)
         {
-            maintained[i] = new Maintenance(reader.Id(), TimeSpan.FromTicks(reader.Long()));
+            maintenances[i] = new Maintenance(reader.Id(), TimeSpan.FromTicks(reader.Long()));
         }
 
         // Builds the linked list from its end.
         Maintenance? list = null;
-        for (int i = maintained.Length - 1; i >= 0; i--)
+        for (int i = maintenances.Length - 1; i >= 0; i--)
         {
-            list = maintained[i] with { Next = list };
+            list = maintenances[i] with { Next = list };
         }
 
         return view with
@@ -317,10 +329,11 @@ internal static class MetaRows
             return null;
         }
 
-        long first = reader.Long();
-        return new SyncCursor(reader.Text(), first);
+        long firstSequence = reader.Long();
+        return new SyncCursor(After: reader.Text(), firstSequence);
     }
 
+    // Writes nothing for null. The caller records by a flag whether a master that is optional follows.
     private static void WriteMaster(RowWriter row, MasterId? master)
     {
         if (master is not null)

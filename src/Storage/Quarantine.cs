@@ -14,9 +14,10 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     private readonly QuarantineFolders _folders = new(options.Path);
     private readonly QuarantineReaders _readers = new(options.TimeProvider);
 
-    // A damaged store can take minutes to open; other reads wait for it without a thread.
-    private readonly SemaphoreSlim _reading = new(1);
-    private volatile IReadOnlyList<QuarantinedStore> _stores = [];
+    // Admits one read at a time to _readers. A damaged store can take minutes to open, and _readers holds a lock
+    // meanwhile. Further reads wait here asynchronously, instead of each blocking a thread on that lock.
+    private readonly SemaphoreSlim _readGate = new(1);
+    private volatile IReadOnlyList<QuarantinedStore> _cachedStores = [];
 
     /// <inheritdoc cref="IQuarantine.All"/>
     public IReadOnlyList<QuarantinedStore> All
@@ -27,9 +28,9 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
             {
                 // An operator may remove a folder at any time.
                 IReadOnlyList<string> names = _folders.Names;
-                if (!names.SequenceEqual(_stores.Select(static store => store.Name)))
+                if (!names.SequenceEqual(_cachedStores.Select(static store => store.Name)))
                 {
-                    _stores = [.. names.Select(Read)];
+                    _cachedStores = [.. names.Select(ReadStoreInfo)];
                 }
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -37,7 +38,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
                 // The folder is being removed. The next call reads it again.
             }
 
-            return _stores;
+            return _cachedStores;
         }
     }
 
@@ -58,16 +59,19 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     /// <param name="reason">The reason, for programs.</param>
     /// <param name="text">The reason as a sentence without a full stop.</param>
     /// <param name="storeId">The id of the store in the data directory.</param>
-    /// <param name="state">Its state.</param>
+    /// <param name="state">The state of the store in the data directory.</param>
     public void MarkForQuarantine(QuarantineReason reason, string text, Guid storeId, StoreState state)
     {
         ArgumentNullException.ThrowIfNull(state);
         DateTimeOffset now = options.TimeProvider.GetUtcNow();
         QuarantinedStore store = QuarantinedStore.Of(reason, text, now, storeId, state);
-        _folders.Mark(now, Serialize(store, hasLocalEntries: true));
+        _folders.Mark(now, Serialize(store, hasLocalEntriesToCopy: true));
     }
 
-    /// <summary>Marks a damaged store for quarantine. Reads its state as far as possible.</summary>
+    /// <summary>
+    /// Marks the damaged store in the data directory for quarantine. Reads its id and state for the description, as far
+    /// as possible. <paramref name="text"/> is the reason, as a sentence without a full stop.
+    /// </summary>
     public void MarkDamagedForQuarantine(string text)
     {
         Guid id = Guid.Empty;
@@ -90,9 +94,9 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     public void UpdateDescription(QuarantinedStore store)
     {
         ArgumentNullException.ThrowIfNull(store);
-        bool hasLocalEntries = ReadDescription(store.Name).HasLocalEntries;
-        _folders.WriteDescription(store.Name, Serialize(store, hasLocalEntries));
-        _stores = []; // makes All read the descriptions again
+        bool hasLocalEntriesToCopy = ReadDescription(store.Name).HasLocalEntries;
+        _folders.WriteDescription(store.Name, Serialize(store, hasLocalEntriesToCopy));
+        _cachedStores = []; // makes All read the descriptions again
     }
 
     /// <inheritdoc cref="IQuarantine.Delete"/>
@@ -112,7 +116,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
             return null;
         }
 
-        return await ReadAsync(() => _readers.Read(stores.Select(PathOf), wanted));
+        return await RunReadAsync(() => _readers.Read(stores.Select(PathOf), wanted));
     }
 
     /// <inheritdoc cref="IQuarantine.ReadIndexAsync"/>
@@ -124,13 +128,13 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
             return [];
         }
 
-        return await ReadAsync(() => _readers.ReadIndex(stores.Select(PathOf), after));
+        return await RunReadAsync(() => _readers.ReadIndex(stores.Select(PathOf), after));
     }
 
     /// <inheritdoc cref="IQuarantine.RepairAsync"/>
     /// <param name="damaged">The quarantined store.</param>
     /// <param name="storeId">The id of the store in the data directory.</param>
-    /// <param name="state">Its state.</param>
+    /// <param name="state">The state of the store in the data directory.</param>
     /// <param name="source">Supplies the versions that the quarantined store lacks.</param>
     /// <param name="cancellationToken">Stops the repair.</param>
     /// <exception cref="StoreOpenException">Nothing can be read, or the new store cannot be written.</exception>
@@ -145,23 +149,23 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         ArgumentNullException.ThrowIfNull(damaged);
         ArgumentNullException.ThrowIfNull(source);
         _folders.EnsureRoom();
-        bool isUsed = false;
+        bool replacesStore = false;
         RepairAttempt attempt;
         try
         {
             attempt = await BuildRepairedAsync(damaged, source, cancellationToken);
             bool isBestSoFar = damaged.Repair is not { } previous || attempt.Missing < previous.Missing;
-            isUsed = attempt.IsComplete || isBestSoFar;
+            replacesStore = attempt.IsComplete || isBestSoFar;
         }
         finally
         {
-            if (!isUsed)
+            if (!replacesStore)
             {
                 _folders.DiscardRepaired();
             }
         }
 
-        if (isUsed)
+        if (replacesStore)
         {
             _folders.MarkRepairedReady();
             MarkForQuarantine(
@@ -172,14 +176,16 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
             );
         }
 
-        // This comes last, so that an interrupted repair starts again.
+        // The attempt is recorded last. If the process ends earlier, the description does not show it, and the repair
+        // runs again.
         UpdateDescription(damaged with { Repair = attempt });
-        return (attempt, isUsed);
+        return (attempt, replacesStore);
     }
 
     /// <summary>
-    /// Copies the local-only entries of newly quarantined stores, as far as they can be read. No other node has them.
-    /// Repeats this after an interruption.
+    /// Copies the local-only entries of newly quarantined stores into <paramref name="to"/>, as far as they can be
+    /// read, because no other node has them. Then deletes each store that was only replaced by a repaired or restored
+    /// one. If the copying is interrupted, the next call repeats it.
     /// </summary>
     /// <returns>The number of copied entries.</returns>
     /// <exception cref="StoreFailedException">The store accepts no writes.</exception>
@@ -201,7 +207,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
             }
             else
             {
-                _folders.WriteDescription(store.Name, Serialize(store, hasLocalEntries: false));
+                _folders.WriteDescription(store.Name, Serialize(store, hasLocalEntriesToCopy: false));
             }
         }
 
@@ -212,19 +218,19 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     public void Dispose()
     {
         _readers.Dispose();
-        _reading.Dispose();
+        _readGate.Dispose();
     }
 
-    private async Task<T> ReadAsync<T>(Func<T> read)
+    private async Task<T> RunReadAsync<T>(Func<T> read)
     {
-        await _reading.WaitAsync();
+        await _readGate.WaitAsync();
         try
         {
             return await Task.Run(read);
         }
         finally
         {
-            _reading.Release();
+            _readGate.Release();
         }
     }
 
@@ -236,7 +242,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     )
     {
         var firstMissingKeys = new List<string>();
-        long missing = 0;
+        long missingCount = 0;
         string missingKeysPath = System.IO.Path.Combine(PathOf(damaged), RepairAttempt.MissingKeysFile);
         await using StreamWriter file = File.CreateText(missingKeysPath);
 
@@ -247,12 +253,12 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
                 return;
             }
 
-            string key = JsonSerializer.Serialize(version.Key, QuarantineJson.Default.String);
-            file.WriteLine(key);
-            missing++;
+            string keyAsJson = JsonSerializer.Serialize(version.Key, QuarantineJson.Default.String);
+            file.WriteLine(keyAsJson);
+            missingCount++;
             if (firstMissingKeys.Count < RepairAttempt.MaxNamed)
             {
-                firstMissingKeys.Add(key);
+                firstMissingKeys.Add(keyAsJson);
             }
         }
 
@@ -264,7 +270,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
             OnMissing,
             cancellationToken
         );
-        return new RepairAttempt(repaired.IsComplete, missing, [.. firstMissingKeys], [.. source.Nodes]);
+        return new RepairAttempt(repaired.IsComplete, missingCount, [.. firstMissingKeys], [.. source.Nodes]);
     }
 
     private int CopyLocalEntries(string path, RocksStore to)
@@ -302,14 +308,14 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         using var rows = new ReadableRows(db, ColumnFamily.Local);
         while (rows.MoveNext())
         {
-            if (TryReadEntry(rows) is { } entry)
+            if (ReadEntryOrNull(rows) is { } entry)
             {
                 yield return entry;
             }
         }
     }
 
-    private static Entry? TryReadEntry(ReadableRows rows)
+    private static Entry? ReadEntryOrNull(ReadableRows rows)
     {
         try
         {
@@ -321,7 +327,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         }
     }
 
-    private QuarantinedStore Read(string name)
+    private QuarantinedStore ReadStoreInfo(string name)
     {
         QuarantinedStore store = ReadDescription(name).Store;
         return store with { Name = name, Bytes = _folders.SizeOf(name) };
@@ -344,8 +350,8 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         }
     }
 
-    private static string Serialize(QuarantinedStore store, bool hasLocalEntries) =>
-        JsonSerializer.Serialize(new Description(store, hasLocalEntries), QuarantineJson.Default.Description);
+    private static string Serialize(QuarantinedStore store, bool hasLocalEntriesToCopy) =>
+        JsonSerializer.Serialize(new Description(store, hasLocalEntriesToCopy), QuarantineJson.Default.Description);
 
     /// <summary>The content of <c>kept.json</c>.</summary>
     /// <param name="Store">The quarantined store.</param>

@@ -11,25 +11,26 @@ namespace Diststore.Storage;
 /// </summary>
 internal sealed class QuarantineReaders : IDisposable
 {
-    private const long CacheBytes = 4 << 20; // for each open store
+    private const long BlockCacheBytes = 4 << 20; // for each open store
+    private const int MaxIndexPageRows = BatchLimits.MaxRequests; // a page is one reply to another node
     private static readonly TimeSpan IdleLimit = TimeSpan.FromSeconds(30);
 
     private readonly Lock _lock = new(); // also held while a store is opened, because opening can change its files
 
     // The open stores by folder. A store that cannot be opened is null. Guarded by _lock.
-    private readonly Dictionary<string, DamagedStore?> _open = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, DamagedStore?> _openStores = new(StringComparer.Ordinal);
     private readonly ITimer _idleTimer;
 
     public QuarantineReaders(TimeProvider time) =>
         _idleTimer = time.CreateTimer(_ => Close(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
 
-    /// <summary>Opens a store that stays open until the caller disposes it.</summary>
+    /// <summary>Opens a store for the caller alone, who disposes it. <see cref="Close"/> does not close it.</summary>
     /// <exception cref="RocksDbException">Nothing can be read.</exception>
     public DamagedStore Open(string folder)
     {
         lock (_lock)
         {
-            return DamagedStore.Open(folder, CacheBytes);
+            return DamagedStore.Open(folder, BlockCacheBytes);
         }
     }
 
@@ -52,7 +53,10 @@ internal sealed class QuarantineReaders : IDisposable
         }
     }
 
-    /// <summary>Returns the next rows of the stores' change indexes, in the order of their sequences.</summary>
+    /// <summary>
+    /// Returns one page of the stores' change indexes: the keys and versions whose sequences follow
+    /// <paramref name="after"/>, in the order of their sequences.
+    /// </summary>
     public KeyVersion[] ReadIndex(IEnumerable<string> folders, long after)
     {
         lock (_lock)
@@ -63,25 +67,27 @@ internal sealed class QuarantineReaders : IDisposable
             {
                 if (GetOrOpen(folder) is { } store)
                 {
-                    rows.AddRange(store.ReadIndex(after).Take(BatchLimits.MaxRequests));
+                    rows.AddRange(store.ReadIndex(after).Take(MaxIndexPageRows));
                 }
             }
 
-            return [.. rows.OrderBy(static row => row.Version.Sequence).Take(BatchLimits.MaxRequests)];
+            return [.. rows.OrderBy(static row => row.Version.Sequence).Take(MaxIndexPageRows)];
         }
     }
 
-    /// <summary>Closes all stores that <see cref="Read"/> has opened.</summary>
+    /// <summary>
+    /// Closes all stores that <see cref="Read"/> and <see cref="ReadIndex"/> have opened. Later reads open them again.
+    /// </summary>
     public void Close()
     {
         lock (_lock)
         {
-            foreach (DamagedStore? store in _open.Values)
+            foreach (DamagedStore? store in _openStores.Values)
             {
                 store?.Dispose();
             }
 
-            _open.Clear();
+            _openStores.Clear();
         }
     }
 
@@ -93,11 +99,11 @@ internal sealed class QuarantineReaders : IDisposable
 
     private DamagedStore? GetOrOpen(string folder)
     {
-        if (!_open.TryGetValue(folder, out DamagedStore? store))
+        if (!_openStores.TryGetValue(folder, out DamagedStore? store))
         {
             try
             {
-                store = DamagedStore.Open(folder, CacheBytes);
+                store = DamagedStore.Open(folder, BlockCacheBytes);
             }
             catch (Exception e)
                 when (e is RocksDbException or StoreOpenException or IOException or UnauthorizedAccessException)
@@ -105,7 +111,7 @@ internal sealed class QuarantineReaders : IDisposable
                 store = null;
             }
 
-            _open[folder] = store;
+            _openStores[folder] = store;
         }
 
         return store;

@@ -2,8 +2,9 @@ namespace Diststore.Storage;
 
 /// <summary>
 /// Dedicated threads for reads that may wait for the disk, so that these do not block the thread pool. Each kind of
-/// read has its own instance, so that a long scan does not delay the read of one key. The queue needs no limit: single
-/// reads have at most one item per key (<see cref="SingleFlightReads"/>), and Core limits the callers of all others.
+/// read has its own instance, so that a long scan does not delay the read of one key. The queue needs no limit:
+/// <see cref="SingleFlightReads"/> queues at most one read for each key, and the project Core limits how many callers
+/// run the other kinds of reads at once.
 /// </summary>
 internal sealed class ReadThreads : IDisposable
 {
@@ -30,7 +31,7 @@ internal sealed class ReadThreads : IDisposable
                 return Task.FromException<T>(new ObjectDisposedException(nameof(RocksStore)));
             }
 
-            _queue.Enqueue(() => Complete(source, read));
+            _queue.Enqueue(() => RunAndComplete(source, read));
             Monitor.Pulse(_queue);
         }
 
@@ -49,7 +50,7 @@ internal sealed class ReadThreads : IDisposable
         Array.ForEach(_threads, static thread => thread.Join());
     }
 
-    private static void Complete<T>(TaskCompletionSource<T> source, Func<T> read)
+    private static void RunAndComplete<T>(TaskCompletionSource<T> source, Func<T> read)
     {
         try
         {
@@ -69,6 +70,7 @@ internal sealed class ReadThreads : IDisposable
         }
     }
 
+    // Waits for the next read. Returns null once the queue is closed and empty.
     private Action? Dequeue()
     {
         lock (_queue)

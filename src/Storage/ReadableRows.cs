@@ -2,7 +2,10 @@ using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 
-/// <summary>Iterates over the rows of a family in key order, and skips blocks that cannot be read.</summary>
+/// <summary>
+/// Iterates over the rows of a column family of a damaged store, in key order. Begins at the key <c>from</c>, or at the
+/// first one. Skips the blocks of RocksDB's files that cannot be read.
+/// </summary>
 internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from = null) : IDisposable
 {
     // The search for a readable key tries keys that are up to this much longer than the last readable one.
@@ -25,7 +28,7 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
     /// <summary>The key, valid until the next move.</summary>
     public ReadOnlySpan<byte> Key => _rows.Key;
 
-    /// <summary>The value, valid until the next move.</summary>
+    /// <summary>The row that is stored under the key, valid until the next move.</summary>
     public ReadOnlySpan<byte> Row => _rows.Row;
 
     /// <summary>Moves to the next readable row. Returns false at the end.</summary>
@@ -40,7 +43,7 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
             _rows.Next();
         }
 
-        if (!_rows.IsValid && HasFailed())
+        if (!_rows.IsValid && HasIteratorError())
         {
             HasGaps = true;
             SkipUnreadable();
@@ -58,12 +61,13 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
 
     public void Dispose() => _rows.Dispose();
 
-    // The engine does not say where an unreadable block ends. So this searches the lowest key from which it can read
-    // again, with one binary search for each byte of that key. It can miss rows that lie between two unreadable blocks.
+    // Moves to the first readable row behind a damaged block. RocksDB does not say where that block ends. So this
+    // searches the lowest key to which a seek succeeds, with one binary search for each byte of that key. It can miss
+    // rows that lie between two unreadable blocks.
     private void SkipUnreadable()
     {
-        // The search narrows the range between these two keys. It starts at the key directly after the last readable
-        // one.
+        // The search narrows the range between two keys: a seek to `unreadable` fails, and one to `readable` succeeds.
+        // It starts with the key of the last returned row plus a zero byte, which is the lowest key after that row.
         byte[] unreadable = _hasReadRow ? [.. _lastKey.Written, 0] : [];
         byte[]? readable = null;
         int maxLength = unreadable.Length + MaxExtraKeyBytes;
@@ -72,9 +76,10 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
             byte[] candidate = new byte[index + 1];
             unreadable.AsSpan(0, index).CopyTo(candidate);
 
-            // As the candidate's last byte, `low` is unreadable and `high` is readable.
-            int knownUnreadable = index < unreadable.Length ? unreadable[index] : BelowAllBytes;
-            int low = knownUnreadable;
+            // The candidate begins like `unreadable`, and the search varies its last byte. With `low` as that byte a
+            // seek fails, and with `high` it succeeds.
+            int initialLow = index < unreadable.Length ? unreadable[index] : BelowAllBytes;
+            int low = initialLow;
             int high = AboveAllBytes;
             while (high - low > 1)
             {
@@ -101,7 +106,7 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
                 break; // no key lies between the unreadable and the readable one
             }
 
-            if (low > knownUnreadable)
+            if (low > initialLow)
             {
                 candidate[index] = (byte)low;
                 unreadable = candidate;
@@ -115,13 +120,14 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
         }
     }
 
+    // Returns false if the seek meets damage. Reaching the end of the rows counts as success.
     private bool TrySeek(byte[] key)
     {
         _rows.Seek(key);
-        return _rows.IsValid || !HasFailed();
+        return _rows.IsValid || !HasIteratorError();
     }
 
-    private bool HasFailed()
+    private bool HasIteratorError()
     {
         nint error = _rows.TakeError();
         if (error == 0)

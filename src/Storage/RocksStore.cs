@@ -12,13 +12,15 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Implements <see cref="IStore"/> on RocksDB. One thread writes and syncs, see <see cref="GroupCommitter"/>. Reads
-/// run on the caller's thread if the data is in memory, otherwise on <see cref="ReadThreads"/>. After a failed write or
-/// detected damage, the store accepts no more writes until it is reopened.
+/// Implements <see cref="IStore"/> on RocksDB (the engine). One thread writes and fsyncs, see
+/// <see cref="GroupCommitter"/>. Reads run on the caller's thread if the data is in memory, otherwise on
+/// <see cref="ReadThreads"/>. After a failed write or detected damage, the store accepts no more writes until it is
+/// reopened. The store is also its own <see cref="IQuarantine"/>, and passes those calls on to <c>_quarantine</c>.
 /// </summary>
 public sealed partial class RocksStore : IStore, IQuarantine
 {
-    // Scans for replication (sync pages, changes) and all others (listings, expiry, backups) have separate threads.
+    // Scans for replication (the pages of a learner's sync, and changes) have their own threads. All other scans, such
+    // as listings, expiry, scrubs and backups, share the listing threads.
     private const int ReplicationScanThreads = 2;
     private const int ListingScanThreads = 2;
 
@@ -36,7 +38,9 @@ public sealed partial class RocksStore : IStore, IQuarantine
     private readonly StorageInstruments _instruments;
     private readonly Quarantine _quarantine;
     private int _disposed;
-    private byte[]? _nextTombstone; // the row at which CollectTombstonesAsync continues; one caller at a time
+
+    // The key in the tombstone index at which the next CollectTombstonesAsync continues. One caller at a time.
+    private byte[]? _nextTombstoneIndexKey;
     private StoreScrub? _scrub; // the scrub in progress; one caller at a time
 
     private RocksStore(RocksStoreOptions options, DataDirectory directory, RocksDb db, OpenedStore opened)
@@ -207,6 +211,8 @@ public sealed partial class RocksStore : IStore, IQuarantine
             RocksStore store = Open(options);
             try
             {
+                // The random id is the new cluster's identity. This blocks, because the owner's permissions apply only
+                // to this thread.
                 store.ForgetViewAsync(store.State.HighestEpoch, Guid.NewGuid()).AsTask().GetAwaiter().GetResult();
                 return new NewClusterStore(store.Id, store.State);
             }
@@ -228,9 +234,9 @@ public sealed partial class RocksStore : IStore, IQuarantine
 
     /// <summary>
     /// Replaces the store in a folder with a new one from a backup. The new store has its own id and history and no
-    /// view. Its highest epoch is far beyond the backup's, so that no version is used twice. The old store stays in use
-    /// until the new one is complete. Its local-only entries stay. Root works with the permissions of the folder's
-    /// owner, who also owns the files.
+    /// view. Its highest epoch is far beyond the backup's, so that no version is used twice. The old store stays in
+    /// place until the new one is complete. The next start copies the old store's local-only entries into the new one.
+    /// Root works with the permissions of the folder's owner, who also owns the new files.
     /// </summary>
     /// <param name="file">The backup. It is read twice, so it must be seekable.</param>
     /// <param name="options">The folder and the cluster.</param>
@@ -299,8 +305,8 @@ public sealed partial class RocksStore : IStore, IQuarantine
 
     /// <inheritdoc/>
     /// <remarks>
-    /// Not fsynced. The page includes the cursor, so after a crash the learner's sync continues after the last page
-    /// that survived.
+    /// Not fsynced. The position of the full sync is written atomically with the page, so after a crash the learner
+    /// continues after the last page that survived.
     /// </remarks>
     public ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page)
     {
@@ -346,7 +352,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
         _reader.ReadManyAsync(keys, maxBytes);
 
     /// <inheritdoc/>
-    /// <remarks>Does not use the threads that read heads for writes.</remarks>
+    /// <remarks>Does not use the threads of <see cref="ReadHeadsAsync"/>, for which writes wait.</remarks>
     public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
         _reader.ReadSnapshotAsync(keys, maxBytes);
 
@@ -356,14 +362,14 @@ public sealed partial class RocksStore : IStore, IQuarantine
 
     /// <inheritdoc/>
     public ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes) =>
-        RunAsync(_listingScans, () => _scanner.ScanLocalOnly(after, through, maxBytes));
+        RunScanAsync(_listingScans, () => _scanner.ScanLocalOnly(after, through, maxBytes));
 
     /// <inheritdoc/>
     public ValueTask<KeyPage> ScanAsync(KeyScan scan)
     {
         ArgumentNullException.ThrowIfNull(scan);
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(scan.MaxKeys);
-        return RunAsync(_replicationScans, () => _scanner.Scan(scan));
+        return RunScanAsync(_replicationScans, () => _scanner.Scan(scan));
     }
 
     /// <inheritdoc/>
@@ -371,14 +377,14 @@ public sealed partial class RocksStore : IStore, IQuarantine
     {
         ArgumentNullException.ThrowIfNull(scan);
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(scan.MaxKeys);
-        return RunAsync(_listingScans, () => _scanner.ScanHeads(scan));
+        return RunScanAsync(_listingScans, () => _scanner.ScanHeads(scan));
     }
 
     /// <inheritdoc/>
     public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit)
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(limit);
-        return RunAsync<IReadOnlyList<EntryHead>>(_listingScans, () => _scanner.ReadExpired(now, limit));
+        return RunScanAsync<IReadOnlyList<EntryHead>>(_listingScans, () => _scanner.ReadExpired(now, limit));
     }
 
     /// <inheritdoc/>
@@ -402,7 +408,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
             );
         }
 
-        return RunAsync(_replicationScans, () => _scanner.ReadChanges(since, maxBytes));
+        return RunScanAsync(_replicationScans, () => _scanner.ReadChanges(since, maxBytes));
     }
 
     /// <inheritdoc/>
@@ -423,25 +429,25 @@ public sealed partial class RocksStore : IStore, IQuarantine
             );
         }
 
-        return RunAsync(_replicationScans, () => _scanner.ReadChangeIndex(since, maxRows));
+        return RunScanAsync(_replicationScans, () => _scanner.ReadChangeIndex(since, maxRows));
     }
 
     /// <inheritdoc/>
-    public ValueTask<ScrubResult?> ScrubAsync(bool restart) => RunAsync(_listingScans, () => ScrubStep(restart));
+    public ValueTask<ScrubResult?> ScrubAsync(bool restart) => RunScanAsync(_listingScans, () => ScrubStep(restart));
 
     /// <inheritdoc/>
     /// <remarks>A read thread searches. The writer thread removes the tombstones that still exist.</remarks>
     public async ValueTask<bool> CollectTombstonesAsync(DateTimeOffset orderedBefore, long keepFrom)
     {
-        (List<AgedTombstone> found, byte[]? next) = await RunAsync(_listingScans, () =>
-            _scanner.ReadTombstones(_nextTombstone, orderedBefore, keepFrom)
+        (List<AgedTombstone> found, byte[]? next) = await RunScanAsync(_listingScans, () =>
+            _scanner.ReadTombstones(_nextTombstoneIndexKey, orderedBefore, keepFrom)
         );
         if (found.Count > 0)
         {
             await _committer.RunAsync(CompletionPoint.Written, writer => writer.PurgeTombstones(found, keepFrom));
         }
 
-        _nextTombstone = next;
+        _nextTombstoneIndexKey = next;
         return next is not null;
     }
 
@@ -451,8 +457,9 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// </remarks>
     public async ValueTask<bool> PurgeIdempotencyRecordsAsync()
     {
-        // Read before the state, so that the writer notices every sync that starts after the state was read.
-        long syncs = _writer.LearnerSyncs;
+        // A learner's sync replaces rows, so the writer refuses the purge if one starts meanwhile. The number of syncs
+        // is read before State, so that the writer notices every sync that starts after State was read.
+        long syncsBeforeScan = _writer.LearnerSyncs;
         if (State.NextPurge is not { } purge)
         {
             return false;
@@ -462,13 +469,15 @@ public sealed partial class RocksStore : IStore, IQuarantine
         long through = purge.End;
         if (!purge.IsEmpty)
         {
-            (found, through) = await RunAsync(_listingScans, () => _scanner.ReadExpiredIdempotencyRecords(purge));
+            (found, through) = await RunScanAsync(_listingScans, () => _scanner.ReadExpiredIdempotencyRecords(purge));
         }
 
-        bool isDone = await _committer.RunAsync(CompletionPoint.Written, writer =>
-            writer.PurgeIdempotencyRecords(purge, found, through, syncs)
+        bool isWritten = await _committer.RunAsync(CompletionPoint.Written, writer =>
+            writer.PurgeIdempotencyRecords(purge, found, through, syncsBeforeScan)
         );
-        return !isDone || State.NextPurge is not null;
+
+        // True means that more may be left: the writer refused this purge, or another one is due.
+        return !isWritten || State.NextPurge is not null;
     }
 
     /// <inheritdoc/>
@@ -484,7 +493,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     public Task<BackupInfo> BackupAsync(Stream destination, CancellationToken cancellationToken = default) =>
         _backup.WriteAsync(destination, cancellationToken);
 
-    /// <summary>Completes and syncs queued writes, waits for readers, and closes the engine.</summary>
+    /// <summary>Completes and fsyncs queued writes, waits for readers, and closes the engine.</summary>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _disposed, 1) != 0)
@@ -505,7 +514,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
         LogClosed(_options.Logger, _options.Path);
     }
 
-    /// <summary>Flushes memory to table files. Tests then damage those.</summary>
+    /// <summary>Writes the rows in RocksDB's memory to its table files. For tests that damage those files.</summary>
     internal void Flush() => _engine.Use(_engine.Flush);
 
     private static Task RunOnOwnThreadAsync(Action action) =>
@@ -541,7 +550,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
         }
     }
 
-    private ValueTask<T> RunAsync<T>(ReadThreads threads, Func<T> read) =>
+    private ValueTask<T> RunScanAsync<T>(ReadThreads threads, Func<T> read) =>
         new(threads.RunAsync(() => _engine.Use(read)));
 
     private void StopReads()

@@ -13,15 +13,18 @@ public sealed record RocksStoreOptions
     /// <summary>The cluster that the data belongs to. A store of another cluster does not open.</summary>
     public required string ClusterId { get; init; }
 
-    /// <summary>The clock that dates tombstones received by a sync.</summary>
+    /// <summary>
+    /// The store's clock. For example, the retention of a tombstone that a learner receives by a sync counts from this
+    /// clock's time.
+    /// </summary>
     public required TimeProvider TimeProvider { get; init; }
 
     /// <summary>The node's name, used as a tag of the metrics.</summary>
     public string NodeName { get; init; } = "";
 
     /// <summary>
-    /// Memory for caches in bytes, at least 1 MiB. A third is for hot entries, the rest for blocks, indexes and filters
-    /// of the table files. No other memory of the store grows with the number of keys.
+    /// Memory for caches in bytes, at least 1 MiB. A third is for recently read entries. The rest is RocksDB's cache
+    /// for the blocks, indexes and filters of its files. No other memory of the store grows with the number of keys.
     /// </summary>
     public long CacheBytes { get; init; } = 64L << 20;
 

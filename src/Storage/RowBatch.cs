@@ -8,47 +8,54 @@ using Diststore.Storage.Bindings;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Builds one atomic batch: entries, their rows in the indexes of changes, tombstones and expiries, and the change of
-/// the counts. Writer thread only.
+/// Builds one atomic write to RocksDB (the engine): entries, and their rows in the indexes of changes, tombstones and
+/// expiries. It also sums up how the write changes the counts and the digest in the store's state. This is not a
+/// <see cref="Batch"/> of the replicated log; one of those is stored here as a pending row. Writer thread only.
 /// </summary>
 internal sealed class RowBatch : IDisposable
 {
     private readonly Engine _engine;
-    private readonly WriteBatch _batch = new();
-    private readonly RowWriter _key = new();
-    private readonly RowWriter _row = new();
+    private readonly WriteBatch _writeBatch = new();
+    private readonly RowWriter _keyBuffer = new();
+    private readonly RowWriter _rowBuffer = new();
 
-    // The keys changed by this batch. The engine does not show them before the batch is written.
-    private readonly Dictionary<string, StoredRow?> _changed;
+    // The new header of each key that this batch changes; null for a removed key. It is needed because the engine shows
+    // the changes only after the batch is written.
+    private readonly Dictionary<string, StoredRow?> _changedHeaders;
 
-    // Changes of the counts in the store's state.
-    private long _entries;
-    private long _liveBytes;
-    private long _digest;
-    private long _idempotencyRecords;
-    private long _shortIdempotencyRecords;
-    private long _shortIdempotencyBytes;
+    // The amounts that this batch adds to the counts and to the digest in the store's state.
+    private long _entriesDelta;
+    private long _liveBytesDelta;
+    private long _digestDelta;
+    private long _idempotencyRecordsDelta;
+    private long _shortIdempotencyRecordsDelta;
+    private long _shortIdempotencyBytesDelta;
 
     /// <param name="engine">The engine that the batch is written to.</param>
-    /// <param name="table">A table from <see cref="NewTable"/>. Batches reuse it, because it can grow large.</param>
-    public RowBatch(Engine engine, Dictionary<string, StoredRow?> table)
+    /// <param name="reusedHeaders">
+    /// A dictionary from <see cref="NewTable"/>, which this clears. Consecutive batches share one, because it can grow
+    /// large.
+    /// </param>
+    public RowBatch(Engine engine, Dictionary<string, StoredRow?> reusedHeaders)
     {
         _engine = engine;
-        _changed = table;
-        _changed.Clear();
+        _changedHeaders = reusedHeaders;
+        _changedHeaders.Clear();
     }
 
-    /// <summary>Creates a table for the constructor.</summary>
+    /// <summary>Creates the dictionary in which a batch notes the headers of the keys that it changes.</summary>
     public static Dictionary<string, StoredRow?> NewTable() => new(StringComparer.Ordinal);
 
-    /// <summary>Bytes of keys and rows.</summary>
+    /// <summary>The total size in bytes of the keys and rows that were added so far.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>The earliest expiry time in UTC ticks, or <see cref="long.MaxValue"/>.</summary>
+    /// <summary>
+    /// The earliest expiry time of the added entries in UTC ticks; <see cref="long.MaxValue"/> if none expires.
+    /// </summary>
     public long EarliestExpiry { get; private set; } = long.MaxValue;
 
     /// <summary>The keys whose entries change.</summary>
-    public IReadOnlyCollection<string> Keys => _changed.Keys;
+    public IReadOnlyCollection<string> Keys => _changedHeaders.Keys;
 
     public bool IsEmpty => Bytes == 0;
 
@@ -58,39 +65,43 @@ internal sealed class RowBatch : IDisposable
     public StoreState WithCounts(StoreState next, StoreState old) =>
         next with
         {
-            Entries = old.Entries + _entries,
-            LiveBytes = old.LiveBytes + _liveBytes,
-            Digest = old.Digest + _digest,
-            Idempotency = next.Idempotency with { Count = old.Idempotency.Count + _idempotencyRecords },
+            Entries = old.Entries + _entriesDelta,
+            LiveBytes = old.LiveBytes + _liveBytesDelta,
+            Digest = old.Digest + _digestDelta,
+            Idempotency = next.Idempotency with { Count = old.Idempotency.Count + _idempotencyRecordsDelta },
             ShortIdempotency = next.ShortIdempotency with
             {
-                Count = old.ShortIdempotency.Count + _shortIdempotencyRecords,
+                Count = old.ShortIdempotency.Count + _shortIdempotencyRecordsDelta,
             },
-            ShortIdempotencyBytes = old.ShortIdempotencyBytes + _shortIdempotencyBytes,
+            ShortIdempotencyBytes = old.ShortIdempotencyBytes + _shortIdempotencyBytesDelta,
         };
 
     /// <summary>Replaces the entry of a key. Does not compare versions.</summary>
     /// <param name="entry">The new entry.</param>
-    /// <param name="orderedAt">The time from which a tombstone ages.</param>
-    /// <param name="existing">The existing row if the caller has read it.</param>
+    /// <param name="orderedAt">For a tombstone, the time from which its retention counts.</param>
+    /// <param name="existing">The key's present row, if the caller knows it. Otherwise this reads it.</param>
     public void Put(Entry entry, DateTimeOffset orderedAt, ExistingRow existing = default)
     {
-        bool separateValue = RowFormat.HasSeparateValue(entry);
-        RemoveIndexRows(entry.Key, existing, keepValueRow: separateValue);
-        long ticks = orderedAt.UtcTicks;
-        _key.Clear().Tail(entry.Key);
-        long hash = entry.IsTombstone ? 0 : EntryHash.Of(_key.Written, entry);
-        long mark = entry.IsTombstone ? ticks : hash;
-        Put(ColumnFamily.Entries, _key, RowFormat.Entry(_row.Clear(), entry, mark, separateValue).Written);
-        long liveBytes = entry.Value is null ? 0 : _key.Written.Length + entry.Value.Length;
-        if (separateValue)
+        bool hasSeparateValue = RowFormat.HasSeparateValue(entry);
+
+        // If the new value has a row of its own, that row overwrites the old one, which then needs no deletion.
+        RemoveOldRowsAndCounts(entry.Key, existing, keepValueRow: hasSeparateValue);
+        long orderedAtTicks = orderedAt.UtcTicks;
+        _keyBuffer.Clear().Tail(entry.Key);
+        long hash = entry.IsTombstone ? 0 : EntryHash.Of(_keyBuffer.Written, entry);
+
+        // One field of the entry row, the mark, holds the time of a tombstone or the hash of a value.
+        long mark = entry.IsTombstone ? orderedAtTicks : hash;
+        Put(ColumnFamily.Entries, _keyBuffer, RowFormat.Entry(_rowBuffer.Clear(), entry, mark, hasSeparateValue).Written);
+        long liveBytes = entry.Value is null ? 0 : _keyBuffer.Written.Length + entry.Value.Length;
+        if (hasSeparateValue)
         {
-            Put(ColumnFamily.Values, _key, RowFormat.Value(_row, entry).Written);
+            Put(ColumnFamily.Values, _keyBuffer, RowFormat.Value(_rowBuffer, entry).Written);
         }
 
         if (entry.IsTombstone)
         {
-            Put(ColumnFamily.Tombstones, RowFormat.TombstoneKey(_key, ticks, entry.Version.Sequence, entry.Key), []);
+            Put(ColumnFamily.Tombstones, RowFormat.TombstoneKey(_keyBuffer, orderedAtTicks, entry.Version.Sequence, entry.Key), []);
         }
         else
         {
@@ -98,18 +109,18 @@ internal sealed class RowBatch : IDisposable
         }
 
         long? expiry = entry.IsTombstone ? null : entry.ExpiresAt?.UtcTicks;
-        if (expiry is { } at)
+        if (expiry is { } expiresAtTicks)
         {
-            Put(ColumnFamily.Expiries, RowFormat.ExpiryKey(_key, at, entry.Key), []);
-            EarliestExpiry = Math.Min(EarliestExpiry, at);
+            Put(ColumnFamily.Expiries, RowFormat.ExpiryKey(_keyBuffer, expiresAtTicks, entry.Key), []);
+            EarliestExpiry = Math.Min(EarliestExpiry, expiresAtTicks);
         }
 
-        _changed[entry.Key] = new StoredRow(
+        _changedHeaders[entry.Key] = new StoredRow(
             entry.Version,
-            entry.IsTombstone ? ticks : null,
+            entry.IsTombstone ? orderedAtTicks : null,
             expiry,
             liveBytes,
-            separateValue,
+            hasSeparateValue,
             hash
         );
     }
@@ -117,50 +128,52 @@ internal sealed class RowBatch : IDisposable
     /// <summary>Removes the key and all its rows.</summary>
     public void Remove(string key, ExistingRow existing = default)
     {
-        RemoveIndexRows(key, existing, keepValueRow: false);
-        Delete(ColumnFamily.Entries, _key.Clear().Tail(key));
-        _changed[key] = null;
+        RemoveOldRowsAndCounts(key, existing, keepValueRow: false);
+        Delete(ColumnFamily.Entries, _keyBuffer.Clear().Tail(key));
+        _changedHeaders[key] = null;
     }
 
     /// <summary>Returns the header of a key's row after this batch, or <see langword="null"/>.</summary>
     public StoredRow? Find(string key) => FindExisting(key, ExistingRow.Unknown);
 
+    /// <summary>Stores a batch of the replicated log that is persisted but not yet applied.</summary>
     public void PutPending(Batch batch) =>
-        Put(ColumnFamily.Pending, RowFormat.PendingKey(_key, batch.Last), RowFormat.Batch(_row, batch).Written);
+        Put(ColumnFamily.Pending, RowFormat.PendingKey(_keyBuffer, batch.Last), RowFormat.Batch(_rowBuffer, batch).Written);
 
-    public void DeletePending(Batch batch) => Delete(ColumnFamily.Pending, RowFormat.PendingKey(_key, batch.Last));
+    public void DeletePending(Batch batch) => Delete(ColumnFamily.Pending, RowFormat.PendingKey(_keyBuffer, batch.Last));
 
+    /// <summary>Stores a local-only entry. It has no index rows, and its row always includes the value.</summary>
     public void PutLocal(Entry entry)
     {
-        _key.Clear().Tail(entry.Key);
-        long hash = EntryHash.Of(_key.Written, entry);
-        Put(ColumnFamily.Local, _key, RowFormat.Entry(_row.Clear(), entry, hash).Written);
+        _keyBuffer.Clear().Tail(entry.Key);
+        long hash = EntryHash.Of(_keyBuffer.Written, entry);
+        Put(ColumnFamily.Local, _keyBuffer, RowFormat.Entry(_rowBuffer.Clear(), entry, hash).Written);
     }
 
-    public void DeleteLocal(string key) => Delete(ColumnFamily.Local, _key.Clear().Tail(key));
+    public void DeleteLocal(string key) => Delete(ColumnFamily.Local, _keyBuffer.Clear().Tail(key));
 
     public void PutMeta(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row)
     {
-        _engine.Put(_batch, ColumnFamily.Meta, name, row);
+        _engine.Put(_writeBatch, ColumnFamily.Meta, name, row);
         Bytes += name.Length + row.Length;
     }
 
     public void Write()
     {
-        PutChanges();
-        _engine.Write(_batch);
+        PutChangeIndexRows();
+        _engine.Write(_writeBatch);
     }
 
-    public void Dispose() => _batch.Dispose();
+    public void Dispose() => _writeBatch.Dispose();
 
-    // Adds the rows of the change index. Sorts them by sequence first, because the engine inserts sorted rows faster
-    // and the entries of a sync arrive in key order.
-    private void PutChanges()
+    // Adds the rows of the change index. Sorts them by sequence first, because the engine inserts sorted rows faster,
+    // and the entries of a learner's full sync arrive in key order.
+    private void PutChangeIndexRows()
     {
-        long[] sequences = new long[_changed.Count];
-        string[] keys = new string[_changed.Count];
+        long[] sequences = new long[_changedHeaders.Count];
+        string[] keys = new string[_changedHeaders.Count];
         int count = 0;
-        foreach ((string key, StoredRow? header) in _changed)
+        foreach ((string key, StoredRow? header) in _changedHeaders)
         {
             if (header is { } changed)
             {
@@ -173,29 +186,32 @@ internal sealed class RowBatch : IDisposable
         Array.Sort(sequences, keys, 0, count);
         for (int i = 0; i < count; i++)
         {
-            // With the size in the index, a purge of idempotency records does not read the records.
+            // The index row of an internal key holds the size of its key and value. So a purge of idempotency records
+            // can lower the counts without reading the records.
             ReadOnlySpan<byte> size = [];
             if (InternalKeys.IsInternal(keys[i]))
             {
-                StoredRow header = _changed[keys[i]]!.Value;
-                size = _row.Clear().Int((int)header.LiveBytes).Written;
+                StoredRow header = _changedHeaders[keys[i]]!.Value;
+                size = _rowBuffer.Clear().Int((int)header.LiveBytes).Written;
             }
 
-            Put(ColumnFamily.Changes, RowFormat.ChangeKey(_key, sequences[i], keys[i]), size);
+            Put(ColumnFamily.Changes, RowFormat.ChangeKey(_keyBuffer, sequences[i], keys[i]), size);
         }
     }
 
-    private void RemoveIndexRows(string key, ExistingRow existing, bool keepValueRow)
+    // Deletes the index rows and the separate value of the key's present entry, and subtracts that entry from the
+    // counts. The caller overwrites or deletes the entry row itself.
+    private void RemoveOldRowsAndCounts(string key, ExistingRow existing, bool keepValueRow)
     {
         if (FindExisting(key, existing) is not { } old)
         {
             return;
         }
 
-        Delete(ColumnFamily.Changes, RowFormat.ChangeKey(_key, old.Version.Sequence, key));
+        Delete(ColumnFamily.Changes, RowFormat.ChangeKey(_keyBuffer, old.Version.Sequence, key));
         if (old.TombstoneTicks is { } ticks)
         {
-            Delete(ColumnFamily.Tombstones, RowFormat.TombstoneKey(_key, ticks, old.Version.Sequence, key));
+            Delete(ColumnFamily.Tombstones, RowFormat.TombstoneKey(_keyBuffer, ticks, old.Version.Sequence, key));
         }
         else
         {
@@ -204,41 +220,42 @@ internal sealed class RowBatch : IDisposable
 
         if (old.HasSeparateValue && !keepValueRow)
         {
-            Delete(ColumnFamily.Values, _key.Clear().Tail(key));
+            Delete(ColumnFamily.Values, _keyBuffer.Clear().Tail(key));
         }
 
         if (old.ExpiryTicks is { } expiry)
         {
-            Delete(ColumnFamily.Expiries, RowFormat.ExpiryKey(_key, expiry, key));
+            Delete(ColumnFamily.Expiries, RowFormat.ExpiryKey(_keyBuffer, expiry, key));
         }
     }
 
-    // `sign` is 1 for an entry that is added, and -1 for one that is removed.
-    private void AddToCounts(string key, int sign, long bytes, long hash)
+    // `sign` is 1 for an entry that is added, and -1 for one that is removed. Internal rows are not counted as entries.
+    // Among them, short-lived and other idempotency records have counts of their own.
+    private void AddToCounts(string key, int sign, long liveBytes, long hash)
     {
         if (InternalKeys.IsShortIdempotencyRecord(key))
         {
-            _shortIdempotencyRecords += sign;
-            _shortIdempotencyBytes += sign * bytes;
+            _shortIdempotencyRecordsDelta += sign;
+            _shortIdempotencyBytesDelta += sign * liveBytes;
         }
         else if (InternalKeys.IsInternal(key))
         {
             if (InternalKeys.IsIdempotencyRecord(key))
             {
-                _idempotencyRecords += sign;
+                _idempotencyRecordsDelta += sign;
             }
         }
         else
         {
-            _entries += sign;
-            _liveBytes += sign * bytes;
-            _digest += sign * hash;
+            _entriesDelta += sign;
+            _liveBytesDelta += sign * liveBytes;
+            _digestDelta += sign * hash;
         }
     }
 
     private StoredRow? FindExisting(string key, ExistingRow existing)
     {
-        if (_changed.TryGetValue(key, out StoredRow? changed))
+        if (_changedHeaders.TryGetValue(key, out StoredRow? changed))
         {
             return changed;
         }
@@ -248,19 +265,19 @@ internal sealed class RowBatch : IDisposable
             return existing.Header;
         }
 
-        byte[] bytes = RowFormat.Key(key);
-        return _engine.Get<StoredRow?>(ColumnFamily.Entries, bytes, row => RowFormat.ReadHeader(bytes.Length, row));
+        byte[] encodedKey = RowFormat.Key(key);
+        return _engine.Get<StoredRow?>(ColumnFamily.Entries, encodedKey, row => RowFormat.ReadHeader(encodedKey.Length, row));
     }
 
     private void Put(ColumnFamily family, RowWriter key, ReadOnlySpan<byte> row)
     {
-        _engine.Put(_batch, family, key.Written, row);
+        _engine.Put(_writeBatch, family, key.Written, row);
         Bytes += key.Written.Length + row.Length;
     }
 
     private void Delete(ColumnFamily family, RowWriter key)
     {
-        _engine.Delete(_batch, family, key.Written);
+        _engine.Delete(_writeBatch, family, key.Written);
         Bytes += key.Written.Length;
     }
 }

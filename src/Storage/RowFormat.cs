@@ -7,13 +7,17 @@ using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 
-/// <summary>The header of an existing entry row. A writer needs it to remove the entry's index rows.</summary>
+/// <summary>
+/// The bookkeeping fields of an entry row, called its header. A writer needs them to remove the entry's index rows and
+/// to lower the store's counts. (An <see cref="EntryHead"/> is different: it is the entry without its value, for
+/// readers.)
+/// </summary>
 /// <param name="Version">The version. Its sequence is in the change index.</param>
-/// <param name="TombstoneTicks">The time in UTC ticks from which a tombstone ages; null for a value.</param>
+/// <param name="TombstoneTicks">UTC ticks from which a tombstone's retention counts; null for a value.</param>
 /// <param name="ExpiryTicks">The expiry time in UTC ticks, or <see langword="null"/>.</param>
-/// <param name="LiveBytes">Bytes of key and value; 0 for a tombstone.</param>
+/// <param name="LiveBytes">The size of key and value in bytes; 0 for a tombstone.</param>
 /// <param name="HasSeparateValue">True if the value has a row of its own.</param>
-/// <param name="Hash">The <see cref="EntryHash"/> of a value.</param>
+/// <param name="Hash">The <see cref="EntryHash"/> of the entry; 0 for a tombstone.</param>
 internal readonly record struct StoredRow(
     LogPosition Version,
     long? TombstoneTicks,
@@ -27,28 +31,34 @@ internal readonly record struct StoredRow(
 internal readonly record struct StoredEntry(Entry? Entry, EntryHead? Head);
 
 /// <summary>
-/// The row format of the column families. A new field needs a new <see cref="MetaRows.Format"/>.
+/// The row formats of RocksDB's column families, listed as "family: key of the row → content of the row". A new field
+/// needs a new <see cref="MetaRows.Format"/>.
 /// <list type="bullet">
-/// <item>entries, local: key → version, flags (1: tombstone, 2: expires, 4: separate value), mark, expiry ticks (only
-/// with flag 2), media type, value (with flag 4 only its length). The mark of a tombstone is the time in UTC ticks from
-/// which it ages, that of a value its <see cref="EntryHash"/>.</item>
-/// <item>values, of entries with flag 4: key → version, value</item>
-/// <item>changes: sequence, key → nothing; for internal rows the bytes of key and value</item>
-/// <item>tombstones: ticks, sequence, key → nothing</item>
-/// <item>expiries, without tombstones: ticks, key → nothing</item>
-/// <item>pending: last sequence → before, ordered at, entries with the mark 0</item>
+/// <item>entries, local: key → an <em>entry row</em>: version, flags (1: tombstone, 2: expires, 4: separate value),
+/// mark, expiry time in ticks (only with flag 2), media type, value (with flag 4 only its length). The <em>mark</em> is
+/// a number with two uses. In a tombstone it is the time in UTC ticks from which its retention counts. In any other
+/// entry it is the <see cref="EntryHash"/>.</item>
+/// <item>values, for entries with flag 4: key → version, value</item>
+/// <item>changes: sequence, key → empty; for an internal row, the size of its key and value in bytes</item>
+/// <item>tombstones: the tombstone's mark, sequence, key → empty</item>
+/// <item>expiries, for entries that expire and are not tombstones: expiry time in ticks, key → empty</item>
+/// <item>pending: last sequence of a batch → the log position before the batch, the time at which the primary ordered
+/// it, and the number of its entries. For each entry follow its key, the length of its entry row, and that row. Its
+/// mark is 0, because marks are computed when the batch is applied.</item>
 /// </list>
 /// </summary>
 internal static class RowFormat
 {
     private const int VersionBytes = 16;
+    private const int FlagsBytes = 1;
+    private const int MarkBytes = sizeof(long);
     private const byte TombstoneFlag = 1;
     private const byte ExpiresFlag = 2;
     private const byte SeparateValueFlag = 4;
 
     /// <summary>
-    /// Bytes of the longest value that is stored in the entry's row. Longer ones have rows of their own, so that a scan
-    /// of a thousand heads reads at most about a megabyte.
+    /// The size in bytes of the longest value that is stored in the entry row. Longer values have rows of their own, so
+    /// that a listing of a thousand keys reads at most about a megabyte.
     /// </summary>
     public const int MaxInlineBytes = 1024;
 
@@ -56,6 +66,7 @@ internal static class RowFormat
 
     public static string Text(ReadOnlySpan<byte> key) => Encoding.UTF8.GetString(key);
 
+    /// <summary>Returns the size of an entry's key and value in bytes; 0 for a tombstone.</summary>
     public static long LiveBytes(Entry entry) =>
         entry.Value is null ? 0 : Encoding.UTF8.GetByteCount(entry.Key) + entry.Value.Length;
 
@@ -98,7 +109,9 @@ internal static class RowFormat
     /// <summary>Builds the row of a separate value.</summary>
     public static RowWriter Value(RowWriter to, Entry entry) => to.Clear().Position(entry.Version).Bytes(entry.Value);
 
-    /// <summary>Returns the value, or <see langword="null"/> if the row belongs to another version.</summary>
+    /// <summary>
+    /// Returns the value in the row of a separate value; <see langword="null"/> if that row belongs to another version.
+    /// </summary>
     public static byte[]? ReadValue(LogPosition version, ReadOnlySpan<byte> row)
     {
         var reader = new RowReader(row);
@@ -109,6 +122,7 @@ internal static class RowFormat
     public static Entry ReadEntry(string key, ReadOnlySpan<byte> row) =>
         Read(key, row).Entry ?? throw new ArgumentOutOfRangeException(nameof(row), "the row lacks its value");
 
+    /// <summary>Parses an entry row. If the value has a row of its own, the result has only the entry's head.</summary>
     public static StoredEntry Read(string key, ReadOnlySpan<byte> row)
     {
         var fields = new Fields(row);
@@ -122,12 +136,13 @@ internal static class RowFormat
         return new StoredEntry(entry, Head: null);
     }
 
+    /// <summary>Parses an entry row into the entry without its value, for listings and conditions.</summary>
     public static EntryHead ReadHead(string key, ReadOnlySpan<byte> row) => new Fields(row).Head(key);
 
     public static bool IsTombstone(ReadOnlySpan<byte> row) => (row[VersionBytes] & TombstoneFlag) != 0;
 
-    /// <summary>Returns the mark of an entry row: the time from which a tombstone ages, or a value's hash.</summary>
-    public static long Mark(ReadOnlySpan<byte> row) => new RowReader(row[(VersionBytes + 1)..]).Long();
+    /// <summary>Returns the mark of an entry row: the time of a tombstone, or the hash of any other entry.</summary>
+    public static long Mark(ReadOnlySpan<byte> row) => new RowReader(row[(VersionBytes + FlagsBytes)..]).Long();
 
     /// <summary>Returns true if the value of an entry row has a row of its own.</summary>
     public static bool HasSeparateValue(ReadOnlySpan<byte> row) => (row[VersionBytes] & SeparateValueFlag) != 0;
@@ -162,8 +177,10 @@ internal static class RowFormat
         return EntryHash.Of(key, version, expiry, mediaType, value);
     }
 
-    /// <summary>Parses the header of an entry row. Copies nothing.</summary>
-    public static StoredRow ReadHeader(int keyBytes, ReadOnlySpan<byte> row)
+    /// <summary>
+    /// Parses the fields of an entry row that a writer needs to replace or remove the entry. Copies nothing.
+    /// </summary>
+    public static StoredRow ReadHeader(int keyLength, ReadOnlySpan<byte> row)
     {
         var reader = new RowReader(row);
         LogPosition version = reader.Position();
@@ -177,16 +194,17 @@ internal static class RowFormat
 
         reader.TextBytes(); // skips the media type
         bool separateValue = (flags & SeparateValueFlag) != 0;
-        int valueBytes = separateValue ? reader.Int() : reader.Rest.Length;
-        return new StoredRow(version, TombstoneTicks: null, expiry, keyBytes + valueBytes, separateValue, Hash: mark);
+        int valueLength = separateValue ? reader.Int() : reader.Rest.Length;
+        return new StoredRow(version, TombstoneTicks: null, expiry, keyLength + valueLength, separateValue, Hash: mark);
     }
 
+    /// <summary>Builds the row of a pending batch.</summary>
     public static RowWriter Batch(RowWriter to, Batch batch)
     {
         to.Clear().Position(batch.Before).Long(batch.OrderedAt.UtcTicks).Int(batch.Entries.Length);
         foreach (Entry entry in batch.Entries)
         {
-            to.Text(entry.Key).Int(RowBytes(entry));
+            to.Text(entry.Key).Int(EntryRowLength(entry));
             Entry(to, entry, mark: 0);
         }
 
@@ -210,11 +228,12 @@ internal static class RowFormat
         return new Batch(before, entries.MoveToImmutable(), orderedAt);
     }
 
-    private static int RowBytes(Entry entry)
+    private static int EntryRowLength(Entry entry)
     {
-        int contentType = entry.ContentType is null ? 0 : Encoding.UTF8.GetByteCount(entry.ContentType);
-        int expiry = entry.ExpiresAt is null ? 0 : sizeof(long);
-        return VersionBytes + 1 + sizeof(long) + expiry + sizeof(int) + contentType + (entry.Value?.Length ?? 0);
+        int contentTypeBytes = entry.ContentType is null ? 0 : Encoding.UTF8.GetByteCount(entry.ContentType);
+        int contentTypeFieldBytes = sizeof(int) + contentTypeBytes; // the length precedes the text
+        int expiryBytes = entry.ExpiresAt is null ? 0 : sizeof(long);
+        return VersionBytes + FlagsBytes + MarkBytes + expiryBytes + contentTypeFieldBytes + (entry.Value?.Length ?? 0);
     }
 
     /// <summary>The fields of an entry row, without a copy of the value.</summary>

@@ -28,7 +28,7 @@ internal sealed class RowIterator(Engine engine, Iterator rows) : IDisposable
     /// <summary>The key, valid until the next move.</summary>
     public ReadOnlySpan<byte> Key => rows.Key;
 
-    /// <summary>The value, valid until the next move.</summary>
+    /// <summary>The row that is stored under the key, valid until the next move.</summary>
     public ReadOnlySpan<byte> Row => rows.Row;
 
     public void Seek(ReadOnlySpan<byte> key) => rows.Seek(key);

@@ -4,7 +4,10 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Storage;
 
-/// <summary>Builds rows. Numbers are big-endian, so that rows sort by them. The length precedes a text.</summary>
+/// <summary>
+/// Builds a row or the key of a row: each method appends one field. Numbers are big-endian, so that keys that begin
+/// with a number sort by it.
+/// </summary>
 internal sealed class RowWriter
 {
     private byte[] _buffer = new byte[256];
@@ -49,7 +52,7 @@ internal sealed class RowWriter
     /// <summary>Appends a text without its length. Only for the last field of a row.</summary>
     public RowWriter Tail(string value)
     {
-        Reserve(Encoding.UTF8.GetMaxByteCount(value.Length));
+        EnsureRoomFor(Encoding.UTF8.GetMaxByteCount(value.Length));
         _length += Encoding.UTF8.GetBytes(value, _buffer.AsSpan(_length));
         return this;
     }
@@ -60,7 +63,9 @@ internal sealed class RowWriter
         return this;
     }
 
-    /// <summary>Appends a text or <see langword="null"/> after its length.</summary>
+    /// <summary>
+    /// Appends the length of a text in bytes, and then the text in UTF-8. A null text is only the length -1.
+    /// </summary>
     public RowWriter Text(string? value)
     {
         if (value is null)
@@ -74,13 +79,13 @@ internal sealed class RowWriter
     // Extends the row, and returns the new bytes for the caller to fill.
     private Span<byte> Append(int bytes)
     {
-        Reserve(bytes);
+        EnsureRoomFor(bytes);
         Span<byte> appended = _buffer.AsSpan(_length, bytes);
         _length += bytes;
         return appended;
     }
 
-    private void Reserve(int bytes)
+    private void EnsureRoomFor(int bytes)
     {
         if (_buffer.Length - _length < bytes)
         {
@@ -89,7 +94,10 @@ internal sealed class RowWriter
     }
 }
 
-/// <summary>Reads rows. Throws <see cref="ArgumentOutOfRangeException"/> if a row is too short.</summary>
+/// <summary>
+/// Reads the fields that a <see cref="RowWriter"/> has appended: each method consumes one. Throws
+/// <see cref="ArgumentOutOfRangeException"/> if the row is too short.
+/// </summary>
 internal ref struct RowReader(ReadOnlySpan<byte> row)
 {
     private ReadOnlySpan<byte> _rest = row;

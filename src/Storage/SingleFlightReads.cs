@@ -3,33 +3,33 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Combines queued reads of the same key. A caller joins a read that has not started. A read that has started may miss
-/// the latest writes, so callers do not join it. Each key thus has at most one queued and one running read.
-/// Thread-safe.
+/// Lets callers share one queued read of the same key. A caller joins only a read that has not started, because a read
+/// that has started may miss the latest writes. Each key thus has at most one queued read. Thread-safe.
 /// </summary>
 internal sealed class SingleFlightReads(ReadThreads threads, Func<ColumnFamily, string, Entry?> read)
 {
-    private readonly Dictionary<(ColumnFamily, string), Task<Entry?>> _waiting = []; // guarded by itself
+    private readonly Dictionary<(ColumnFamily, string), Task<Entry?>> _queuedReads = []; // guarded by itself
 
     public Task<Entry?> ReadAsync(ColumnFamily family, string key)
     {
-        lock (_waiting)
+        lock (_queuedReads)
         {
-            if (!_waiting.TryGetValue((family, key), out Task<Entry?>? result))
+            if (!_queuedReads.TryGetValue((family, key), out Task<Entry?>? result))
             {
-                result = threads.RunAsync(() => Begin(family, key));
-                _waiting[(family, key)] = result;
+                result = threads.RunAsync(() => UnlistAndRead(family, key));
+                _queuedReads[(family, key)] = result;
             }
 
             return result;
         }
     }
 
-    private Entry? Begin(ColumnFamily family, string key)
+    // Runs on a read thread. Removes the read from _queuedReads first, so that no later caller joins it.
+    private Entry? UnlistAndRead(ColumnFamily family, string key)
     {
-        lock (_waiting)
+        lock (_queuedReads)
         {
-            _waiting.Remove((family, key));
+            _queuedReads.Remove((family, key));
         }
 
         return read(family, key);

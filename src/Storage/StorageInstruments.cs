@@ -13,18 +13,18 @@ internal sealed class StorageInstruments : IDisposable
 
     private readonly TimeProvider _time;
     private readonly DriveInfo _disk;
-    private readonly SharedResult<long> _freeBytesReading;
-    private long _freeBytes; // the last reading, or Unknown
+    private readonly SharedResult<long> _freeBytesRefresh;
+    private long _lastFreeBytes; // the last reading, or Unknown
     private readonly Meter _meter;
     private readonly Counter<long> _batches;
     private readonly Counter<long> _fsyncs;
     private readonly Histogram<double> _fsyncDuration;
-    private readonly Counter<long> _bytes;
+    private readonly Counter<long> _writtenBytes;
     private readonly KeyValuePair<string, object?> _nodeTag;
     private readonly Lock _lock = new();
-    private readonly LatencyHistogram _latencies = new(); // guarded by _lock, like the next two
+    private readonly LatencyHistogram _fsyncLatencies = new(); // guarded by _lock, like the next two
     private readonly DecayingWindow _window = new(TimeSpan.FromSeconds(10));
-    private long _advancedAt;
+    private long _windowAdvancedAt;
     private long _fsyncCount;
     private long _batchCount;
 
@@ -34,10 +34,10 @@ internal sealed class StorageInstruments : IDisposable
     public StorageInstruments(string node, string path, TimeProvider time)
     {
         _time = time;
-        _advancedAt = time.GetTimestamp();
+        _windowAdvancedAt = time.GetTimestamp();
         _disk = new DriveInfo(Path.GetFullPath(path));
-        _freeBytes = FreeBytes ?? Unknown;
-        _freeBytesReading = new(() => Task.Run(RefreshFreeBytes), TimeSpan.FromSeconds(1), time);
+        _lastFreeBytes = CurrentFreeBytes ?? Unknown;
+        _freeBytesRefresh = new(() => Task.Run(RefreshFreeBytes), TimeSpan.FromSeconds(1), time);
         _nodeTag = new("node", node);
         _meter = new Meter("Diststore.Storage");
         _batches = _meter.CreateCounter<long>("diststore.storage.batches", "{batch}", "Atomic batches written.");
@@ -53,36 +53,36 @@ internal sealed class StorageInstruments : IDisposable
             tags: null,
             NodeMeters.LatencyBuckets
         );
-        _bytes = _meter.CreateCounter<long>(
+        _writtenBytes = _meter.CreateCounter<long>(
             "diststore.storage.written",
             "By",
             "Keys and rows written, before the engine's own work."
         );
     }
 
-    /// <summary>Number of log syncs.</summary>
+    /// <summary>Number of fsyncs of RocksDB's write-ahead log.</summary>
     public long Fsyncs => Volatile.Read(ref _fsyncCount);
 
-    /// <summary>Number of written batches.</summary>
+    /// <summary>Number of atomic writes to RocksDB.</summary>
     public long Batches => Volatile.Read(ref _batchCount);
 
     /// <summary>
-    /// The free bytes as last read, or <see langword="null"/>. Reads them again in the background, because a disk may
-    /// hang.
+    /// The free space of the disk in bytes as last read, or <see langword="null"/>. Starts a new reading in the
+    /// background, at most once a second. It does not wait for that reading, because a disk may hang.
     /// </summary>
     public long? RecentFreeBytes
     {
         get
         {
-            _ = _freeBytesReading.GetAsync();
-            long free = Volatile.Read(ref _freeBytes);
+            _ = _freeBytesRefresh.GetAsync();
+            long free = Volatile.Read(ref _lastFreeBytes);
             return free >= 0 ? free : null;
         }
     }
 
-    private long? FreeBytes => Read(static disk => disk.AvailableFreeSpace);
+    private long? CurrentFreeBytes => QueryDisk(static disk => disk.AvailableFreeSpace);
 
-    private long? SizeBytes => Read(static disk => disk.TotalSize);
+    private long? DiskSizeBytes => QueryDisk(static disk => disk.TotalSize);
 
     /// <summary>Adds gauges of the store's state. <paramref name="state"/> must be thread-safe.</summary>
     public void Observe(Func<StoreState> state)
@@ -96,15 +96,15 @@ internal sealed class StorageInstruments : IDisposable
             state().Applied.Sequence
         );
         AddGauge("diststore.storage.data", "By", "Keys and values of applied entries.", () => state().LiveBytes);
-        AddGauge("diststore.disk.free", "By", "Free bytes of the file system of the data directory.", () => FreeBytes);
-        AddGauge("diststore.disk.size", "By", "Bytes of the file system of the data directory.", () => SizeBytes);
+        AddGauge("diststore.disk.free", "By", "Free bytes of the file system of the data directory.", () => CurrentFreeBytes);
+        AddGauge("diststore.disk.size", "By", "Bytes of the file system of the data directory.", () => DiskSizeBytes);
     }
 
     public void OnBatchWritten(long bytes)
     {
         Interlocked.Increment(ref _batchCount);
         _batches.Add(1, _nodeTag);
-        _bytes.Add(bytes, _nodeTag);
+        _writtenBytes.Add(bytes, _nodeTag);
     }
 
     public void OnLogSynced(TimeSpan duration)
@@ -114,8 +114,8 @@ internal sealed class StorageInstruments : IDisposable
         _fsyncDuration.Record(duration.TotalSeconds, _nodeTag);
         lock (_lock)
         {
-            AdvanceWindow();
-            _latencies.Add(duration, 1);
+            DecayOldLatencies();
+            _fsyncLatencies.Add(duration, 1);
         }
     }
 
@@ -125,28 +125,31 @@ internal sealed class StorageInstruments : IDisposable
         double? fsyncSeconds;
         lock (_lock)
         {
-            AdvanceWindow();
-            fsyncSeconds = _latencies.Percentile(HighPercentile);
+            DecayOldLatencies();
+            fsyncSeconds = _fsyncLatencies.Percentile(HighPercentile);
         }
 
-        // The disk is asked outside the lock. Otherwise a disk that hangs would block each fsync, which takes the lock.
-        return new DiskStats(fsyncSeconds, FreeBytes, SizeBytes);
+        // The free space and the size are read outside the lock. Otherwise a disk that hangs would block the writer
+        // thread, which takes the lock in OnLogSynced.
+        return new DiskStats(fsyncSeconds, CurrentFreeBytes, DiskSizeBytes);
     }
 
     public void Dispose() => _meter.Dispose();
 
-    private long RefreshFreeBytes() => Interlocked.Exchange(ref _freeBytes, FreeBytes ?? Unknown);
+    private long RefreshFreeBytes() => Interlocked.Exchange(ref _lastFreeBytes, CurrentFreeBytes ?? Unknown);
 
-    private void AdvanceWindow()
+    // Lowers the weight of earlier fsyncs by the time that has passed, so that the percentile shows recent ones. The
+    // caller holds _lock.
+    private void DecayOldLatencies()
     {
         long now = _time.GetTimestamp();
-        _window.Advance(_time.GetElapsedTime(_advancedAt, now).TotalSeconds);
-        _latencies.Decay(_window.OldCountsFactor);
-        _advancedAt = now;
+        _window.Advance(_time.GetElapsedTime(_windowAdvancedAt, now).TotalSeconds);
+        _fsyncLatencies.Decay(_window.OldCountsFactor);
+        _windowAdvancedAt = now;
     }
 
-    // A broken disk must not hide the other numbers.
-    private long? Read(Func<DriveInfo, long> read)
+    // Returns null if the disk fails, so that the other metrics are still reported.
+    private long? QueryDisk(Func<DriveInfo, long> read)
     {
         try
         {

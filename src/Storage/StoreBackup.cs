@@ -7,7 +7,7 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>Writes an open store to a <see cref="BackupFile"/>, and builds a new store from one. Thread-safe.</summary>
-internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads threads, string ownClusterId)
+internal sealed class StoreBackup(Engine engine, EntryRows entryRows, ReadThreads threads, string ownClusterId)
 {
     private const int BackupChunkBytes = 1 << 20; // held in memory at once
 
@@ -25,8 +25,8 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
                 .SetVerifyChecksums(true)
                 .SetFillCache(false)
                 .SetSnapshot(snapshot);
-            StoreState state = await threads.RunAsync(() => StartBackup(snapshot, rows, chunk));
-            long bytes = 0;
+            StoreState state = await threads.RunAsync(() => WriteHeadAndSeekFirstRow(snapshot, rows, chunk));
+            long writtenBytes = 0;
             bool hasMore;
             do
             {
@@ -34,12 +34,12 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
                 hasMore = await threads.RunAsync(() => FillChunk(rows, chunk, options));
                 hash.AppendData(chunk.Written);
                 await destination.WriteAsync(chunk.Written.ToArray(), cancellationToken);
-                bytes += chunk.Written.Length;
+                writtenBytes += chunk.Written.Length;
                 chunk.Clear();
             } while (hasMore);
             byte[] checksum = hash.GetHashAndReset();
             await destination.WriteAsync(checksum, cancellationToken);
-            return new BackupInfo(ownClusterId, state.Applied, state.Entries, bytes + checksum.Length);
+            return new BackupInfo(ownClusterId, state.Applied, state.Entries, writtenBytes + checksum.Length);
         }
         finally
         {
@@ -47,6 +47,11 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
         }
     }
 
+    /// <summary>
+    /// Builds a store from a backup beside the present one, and marks the present one as replaced. The next
+    /// <see cref="DataDirectory.Acquire"/> exchanges the two. The caller already acts as the owner of the data
+    /// directory, see <see cref="OwnerImpersonation"/>.
+    /// </summary>
     public static BackupInfo RestoreAsOwner(Stream file, RocksStoreOptions options)
     {
         using DataDirectory directory = DataDirectory.AcquireStopped(options.Path);
@@ -54,6 +59,7 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
         bool isRestored = false;
         try
         {
+            // The present store will be quarantined, and the number of quarantined stores is limited.
             folders.EnsureRoom();
             long start = file.Position;
             string clusterId = BackupFile.Check(file).ClusterId;
@@ -66,11 +72,15 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
             }
 
             file.Position = start;
-            BackupInfo restored = Build(file, options with { Path = folders.RepairedPath });
+
+            // A restored store is built in the same folder as a repaired one.
+            BackupInfo restored = BuildStore(file, options with { Path = folders.RepairedPath });
             folders.MarkRepairedReady();
             if (directory.Files().Count > 0)
             {
                 using var quarantine = new Quarantine(options);
+
+                // The replaced store is not opened, so its id and state are unknown.
                 quarantine.MarkForQuarantine(
                     QuarantineReason.Replaced,
                     "a backup takes its place",
@@ -104,7 +114,7 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
         }
     }
 
-    private static BackupInfo Build(Stream file, RocksStoreOptions options)
+    private static BackupInfo BuildStore(Stream file, RocksStoreOptions options)
     {
         using DataDirectory directory = DataDirectory.Acquire(options.Path);
         directory.Clear(); // the remains of an earlier attempt
@@ -116,9 +126,12 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
             builder.Put(read.Entry, read.OrderedAt, ExistingRow.None);
         }
 
-        // The digest stays that of the backed-up store. So a scrub detects a backup that lacked entries.
+        // The new store takes the digest from the backup's head, and does not compute it from the written entries. So
+        // if the backup lacked entries, the next scrub finds a different digest.
         var storeId = Guid.NewGuid();
         var history = Guid.NewGuid();
+
+        // Random, so that two stores that are restored from the same backup do not use the same epochs.
         int skippedEpochs = RandomNumberGenerator.GetInt32(int.MaxValue);
         var clusterIdentity = Guid.NewGuid();
         StoreState restored = state.Restored(history, skippedEpochs, clusterIdentity);
@@ -126,7 +139,7 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
         return new BackupInfo(clusterId, state.Applied, state.Entries, file.Position);
     }
 
-    private StoreState StartBackup(Snapshot snapshot, RowIterator rows, RowWriter chunk)
+    private StoreState WriteHeadAndSeekFirstRow(Snapshot snapshot, RowIterator rows, RowWriter chunk)
     {
         EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot);
         byte[]? summary = engine.Get(ColumnFamily.Meta, MetaRows.Summary, options);
@@ -139,13 +152,14 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
         }
 
         byte[]? epochs = engine.Get(ColumnFamily.Meta, MetaRows.Epochs, options);
-        epochs ??= new RowWriter().Int(0).Written.ToArray(); // a history with no epochs
+        epochs ??= new RowWriter().Int(0).Written.ToArray(); // the row of an empty epoch history
         BackupFile.WriteHead(chunk, ownClusterId, summary, epochs);
         rows.Seek([]);
         return state;
     }
 
-    // Writes each entry as one row that includes its value. Returns false after the last entry.
+    // Appends entries to the chunk until it is full, each as one row that includes its value. Returns true if the chunk
+    // is full, and false if it has appended the end of the backup's entries.
     private bool FillChunk(RowIterator rows, RowWriter chunk, EngineReadOptions options)
     {
         ObjectDisposedException.ThrowIf(engine.IsClosing, typeof(RocksStore));
@@ -158,7 +172,7 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
                 return false;
             }
 
-            Entry entry = entries.Read(RowFormat.Text(rows.Key), rows.Key, rows.Row, options);
+            Entry entry = entryRows.Read(RowFormat.Text(rows.Key), rows.Key, rows.Row, options);
             RowFormat.Entry(row.Clear(), entry, RowFormat.Mark(rows.Row));
             BackupFile.WriteEntry(chunk, rows.Key, row.Written);
             rows.Next();

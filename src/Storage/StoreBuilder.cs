@@ -7,20 +7,23 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Writes a complete store into a folder that has none. It writes the identity last, so the remains of an interrupted
-/// attempt do not open. Not thread-safe.
+/// Writes a complete store into a folder that has none, for a restore or a repair. It writes the identity row (format,
+/// cluster and store id) last. A store without that row does not open, so an interrupted attempt is never used. Not
+/// thread-safe.
 /// </summary>
 internal sealed class StoreBuilder : IDisposable
 {
-    private const int BatchBytes = 1 << 20; // held in memory at once
+    private const int MaxBatchBytes = 1 << 20; // held in memory at once
 
     private readonly RocksStoreOptions _options;
     private readonly DataDirectory _directory;
     private readonly RocksDb _db;
     private readonly Engine _engine;
-    private readonly Dictionary<string, StoredRow?> _table = RowBatch.NewTable();
+    private readonly Dictionary<string, StoredRow?> _reusedHeaders = RowBatch.NewTable();
     private RowBatch _batch;
-    private StoreState _written = StoreState.Empty; // holds only the counts of the batches written so far
+
+    // The counts of the batches that were written before _batch. All other members of this state stay empty.
+    private StoreState _earlierCounts = StoreState.Empty;
 
     public StoreBuilder(RocksStoreOptions options, DataDirectory directory)
     {
@@ -28,22 +31,25 @@ internal sealed class StoreBuilder : IDisposable
         _directory = directory;
         _db = RocksDb.Open(options.Path, options.BlockCacheBytes);
         _engine = new Engine(_db, onFailed: static (_, _) => { });
-        _batch = new RowBatch(_engine, _table);
+        _batch = new RowBatch(_engine, _reusedHeaders);
     }
 
-    /// <summary>A state that has only the counts of the written entries.</summary>
-    public StoreState Counted => _batch.WithCounts(_written, _written);
+    /// <summary>
+    /// A state that has only the counts and the digest of all entries so far, including those that are not yet written.
+    /// </summary>
+    /// <remarks><c>old</c> supplies the counts. <c>next</c> supplies all other members, which stay empty.</remarks>
+    public StoreState Counted => _batch.WithCounts(next: _earlierCounts, old: _earlierCounts);
 
     /// <summary>Writes an entry.</summary>
     /// <param name="entry">The entry.</param>
-    /// <param name="orderedAt">The time from which a tombstone ages.</param>
+    /// <param name="orderedAt">For a tombstone, the time from which its retention counts.</param>
     /// <param name="existing">The existing row, if the caller knows it.</param>
     public void Put(Entry entry, DateTimeOffset orderedAt, ExistingRow existing = default)
     {
         _batch.Put(entry, orderedAt, existing);
-        if (_batch.Bytes >= BatchBytes)
+        if (_batch.Bytes >= MaxBatchBytes)
         {
-            Write();
+            WriteFullBatch();
         }
     }
 
@@ -54,11 +60,14 @@ internal sealed class StoreBuilder : IDisposable
     public long SequenceOf(string key) => _batch.Find(key)?.Version.Sequence ?? 0;
 
     /// <summary>Completes the store.</summary>
-    /// <param name="id">Its id.</param>
-    /// <param name="state">Its state. The counts of the written entries replace its counts. Its digest stays.</param>
+    /// <param name="id">The id of the new store.</param>
+    /// <param name="state">
+    /// The state of the new store. Its counts are replaced by those of the written entries. Its digest is not replaced,
+    /// so that a scrub detects missing entries.
+    /// </param>
     public StoreState Finish(Guid id, StoreState state)
     {
-        state = _batch.WithCounts(state, _written) with { Digest = state.Digest };
+        state = _batch.WithCounts(state, _earlierCounts) with { Digest = state.Digest };
         foreach (Batch pending in state.Pending)
         {
             _batch.PutPending(pending);
@@ -77,11 +86,11 @@ internal sealed class StoreBuilder : IDisposable
         _db.Dispose();
     }
 
-    private void Write()
+    private void WriteFullBatch()
     {
-        _written = Counted;
+        _earlierCounts = Counted;
         _batch.Write();
         _batch.Dispose();
-        _batch = new RowBatch(_engine, _table);
+        _batch = new RowBatch(_engine, _reusedHeaders);
     }
 }

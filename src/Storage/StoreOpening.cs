@@ -11,8 +11,9 @@ namespace Diststore.Storage;
 internal sealed record OpenedStore(Guid Id, StoreState State);
 
 /// <summary>
-/// Opens a store in two steps. The first is read-only and checks that the store belongs to this cluster and is intact.
-/// The second opens it for writing, for which the engine replays its log into table files.
+/// Opens a store in two steps. <see cref="CheckFolder"/> only reads, and checks that the store belongs to this cluster
+/// and is intact. <see cref="Open"/> opens it for writing, which changes its files: RocksDB (the engine) replays its
+/// write-ahead log into table files.
 /// </summary>
 internal static class StoreOpening
 {
@@ -36,8 +37,9 @@ internal static class StoreOpening
             return true;
         }
 
-        (long watermark, bool isManifestCut) = ReadWatermark(path, directory);
-        bool mayBeNew = watermark == 0 && !directory.HasData;
+        // The watermark file records which sequence the engine had reached. It is 0 if nothing was recorded.
+        (long requiredSequence, bool isManifestCut) = ReadWatermark(path, directory);
+        bool mayBeNew = requiredSequence == 0 && !directory.HasData;
         if (mayBeNew && !HasAllFamilies(path))
         {
             return true; // the process ended while it created the store
@@ -52,11 +54,11 @@ internal static class StoreOpening
         }
 
         using RocksDb db = OpenEngine(options, isReadOnly: true);
-        long sequence = db.Sequence;
-        byte[]? identity = Read(path, () => db.Get(ColumnFamily.Meta, MetaRows.Identity));
-        if (identity is null)
+        long engineSequence = db.Sequence;
+        byte[]? identityRow = ReadOrThrow(path, () => db.Get(ColumnFamily.Meta, MetaRows.Identity));
+        if (identityRow is null)
         {
-            if (sequence == 0 && mayBeNew)
+            if (engineSequence == 0 && mayBeNew)
             {
                 return true; // the process ended while it created the store, before its first write
             }
@@ -64,7 +66,7 @@ internal static class StoreOpening
             throw Damaged(path, "its identity is missing, as after an interrupted restore");
         }
 
-        int format = Read(path, () => MetaRows.ReadFormat(identity));
+        int format = ReadOrThrow(path, () => MetaRows.ReadFormat(identityRow));
         if (format != MetaRows.Format)
         {
             throw new StoreOpenException(
@@ -74,7 +76,7 @@ internal static class StoreOpening
             );
         }
 
-        string cluster = Read(path, () => MetaRows.ReadIdentity(identity)).ClusterId;
+        string cluster = ReadOrThrow(path, () => MetaRows.ReadIdentity(identityRow)).ClusterId;
         if (cluster != options.ClusterId)
         {
             throw new StoreOpenException(
@@ -83,12 +85,12 @@ internal static class StoreOpening
             );
         }
 
-        if (sequence < watermark)
+        if (engineSequence < requiredSequence)
         {
             throw new StoreOpenException(
                 StoreOpenProblem.Truncated,
                 $"the log in the data directory {path} was cut off or is damaged: "
-                    + $"only {sequence} of its {watermark} records can be read"
+                    + $"only {engineSequence} of its {requiredSequence} records can be read"
             );
         }
 
@@ -106,7 +108,7 @@ internal static class StoreOpening
                 WriteNewIdentity(db, options);
             }
 
-            return (db, Read(options.Path, () => Load(db)));
+            return (db, ReadOrThrow(options.Path, () => Load(db)));
         }
         catch (Exception)
         {
@@ -126,7 +128,7 @@ internal static class StoreOpening
         }
         catch (RocksDbException e)
         {
-            throw Translate(options.Path, e);
+            throw ToOpenException(options.Path, e);
         }
     }
 
@@ -167,12 +169,12 @@ internal static class StoreOpening
         }
         catch (RocksDbException e)
         {
-            throw Translate(options.Path, e);
+            throw ToOpenException(options.Path, e);
         }
     }
 
     private static bool HasAllFamilies(string path) =>
-        Read(path, () => RocksDb.FamiliesOf(path)).Count == Enum.GetValues<ColumnFamily>().Length;
+        ReadOrThrow(path, () => RocksDb.FamiliesOf(path)).Count == Enum.GetValues<ColumnFamily>().Length;
 
     private static DurableWatermark ReadWatermark(string path, DataDirectory directory)
     {
@@ -187,7 +189,7 @@ internal static class StoreOpening
     }
 
     // Runs a read, and turns its errors into a StoreOpenException.
-    private static T Read<T>(string path, Func<T> read)
+    private static T ReadOrThrow<T>(string path, Func<T> read)
     {
         try
         {
@@ -195,7 +197,7 @@ internal static class StoreOpening
         }
         catch (RocksDbException e)
         {
-            throw Translate(path, e);
+            throw ToOpenException(path, e);
         }
         catch (Exception e) when (RowFormat.IsDamage(e))
         {
@@ -203,7 +205,7 @@ internal static class StoreOpening
         }
     }
 
-    private static StoreOpenException Translate(string path, RocksDbException e)
+    private static StoreOpenException ToOpenException(string path, RocksDbException e)
     {
         if (IsLocked(e.Message))
         {
@@ -220,7 +222,8 @@ internal static class StoreOpening
         return new StoreOpenException(problem, $"the data directory {path} cannot be opened: {e.Message}", e);
     }
 
-    // The message contains the path, which may contain any of these words. Therefore compare the start and the end.
+    // The engine's message includes the path of the data directory, and a path can contain any text. So this compares
+    // only the start and the end of the message.
     private static bool IsLocked(string message)
     {
         bool isLockedByOther =
@@ -230,7 +233,7 @@ internal static class StoreOpening
         return isLockedByOther || isLockedHere;
     }
 
-    // The engine reports a missing table file as an I/O error.
+    // "No such file" counts as damage, because the engine reports a missing table file as an I/O error with that text.
     private static bool IsDamage(string message) =>
         message.StartsWith("Corruption", StringComparison.Ordinal)
         || message.StartsWith("Invalid argument", StringComparison.Ordinal)

@@ -11,7 +11,7 @@ namespace Diststore.Storage;
 /// </summary>
 internal static class StoreRepair
 {
-    private const int MaxWanted = 256; // versions that are asked for at once
+    private const int MaxVersionsPerRequest = 256;
 
     /// <summary>Writes the repaired store into a folder of its own.</summary>
     /// <param name="open">Opens the damaged store.</param>
@@ -39,23 +39,23 @@ internal static class StoreRepair
             directory.Clear();
             using var builder = new StoreBuilder(options, directory);
             CopyReadable(damaged, builder, cancellationToken);
-            var search = new Search(damaged, builder, source, missing, options.TimeProvider.GetUtcNow());
+            var search = new VersionSearch(damaged, builder, source, missing, options.TimeProvider.GetUtcNow());
             await search.RunAsync(cancellationToken);
 
-            RepairedStore Describe() =>
+            RepairedStore DescribeResult() =>
                 damaged.State.Repaired(
                     damaged.Id,
-                    Guid.NewGuid(),
+                    newId: Guid.NewGuid(),
                     builder.Counted,
                     damaged.IsLogIntact,
                     isIndexIntact: search.FoundAll
                 );
 
-            RepairedStore repaired = Describe();
+            RepairedStore repaired = DescribeResult();
             if (!repaired.IsComplete)
             {
-                await search.FillHolesAsync(cancellationToken);
-                repaired = Describe();
+                await search.RecoverUnindexedVersionsAsync(cancellationToken);
+                repaired = DescribeResult();
             }
 
             builder.Finish(repaired.Id, repaired.State);
@@ -82,7 +82,7 @@ internal static class StoreRepair
     }
 
     /// <summary>Compares the new store with the change index, and searches the versions that it lacks.</summary>
-    private sealed class Search(
+    private sealed class VersionSearch(
         DamagedStore damaged,
         StoreBuilder builder,
         IRepairSource source,
@@ -90,7 +90,7 @@ internal static class StoreRepair
         DateTimeOffset now
     )
     {
-        private readonly List<KeyVersion> _wanted = [];
+        private readonly List<KeyVersion> _versionsToFetch = [];
 
         /// <summary>True if the whole change index could be read, and each version was found.</summary>
         public bool FoundAll { get; private set; } = true;
@@ -104,7 +104,7 @@ internal static class StoreRepair
                 await EnsureVersionAsync(damaged.ReadVersion(rows.Key));
             }
 
-            await FetchWantedAsync();
+            await FetchQueuedVersionsAsync();
             if (rows.HasGaps)
             {
                 FoundAll = false;
@@ -112,12 +112,13 @@ internal static class StoreRepair
         }
 
         /// <summary>
-        /// Searches versions that are missing from the change index itself, because a part of the engine's log is lost.
-        /// The indexes of other damaged stores may list them. The digest shows whether any are still missing.
+        /// Searches versions that are missing from the change index itself, because a part of RocksDB's write-ahead log
+        /// is lost. The rows of batches that were applied, and the change indexes of other nodes' damaged stores, may
+        /// list them. Afterwards, the caller compares digests to see whether any are still missing.
         /// </summary>
-        public async Task FillHolesAsync(CancellationToken cancellationToken)
+        public async Task RecoverUnindexedVersionsAsync(CancellationToken cancellationToken)
         {
-            FoundAll = false;
+            FoundAll = false; // the change index is incomplete, so a tombstone may stay missing unnoticed
             foreach (Entry entry in damaged.AppliedBatches.SelectMany(static batch => batch.Entries))
             {
                 await EnsureVersionAsync(new KeyVersion(entry.Key, entry.Version));
@@ -141,60 +142,61 @@ internal static class StoreRepair
                     after = page[^1].Version.Sequence;
                 }
 
-                await FetchWantedAsync();
+                await FetchQueuedVersionsAsync();
             }
         }
 
         // If the new store lacks this version, copies it from the damaged store or queues it for a request to other
         // nodes.
-        private async Task EnsureVersionAsync(KeyVersion version)
+        private async Task EnsureVersionAsync(KeyVersion wanted)
         {
-            long sequence = builder.SequenceOf(version.Key);
-            if (sequence >= version.Version.Sequence)
+            long copiedSequence = builder.SequenceOf(wanted.Key);
+            if (copiedSequence >= wanted.Version.Sequence)
             {
                 return;
             }
 
-            if (sequence > 0)
+            if (copiedSequence > 0)
             {
-                // The copied row is outdated, because the damaged store has lost the newer one.
-                builder.Remove(version.Key);
+                // The new store has an older version of the key, which reappeared because the damaged store lost the
+                // newer row. It must not stay, even if no node has the wanted version.
+                builder.Remove(wanted.Key);
             }
 
-            if (damaged.Read(version) is { } found)
+            if (damaged.Read(wanted) is { } found)
             {
                 builder.Put(found, now);
             }
             else
             {
-                _wanted.Add(version);
+                _versionsToFetch.Add(wanted);
             }
 
-            if (_wanted.Count == MaxWanted)
+            if (_versionsToFetch.Count == MaxVersionsPerRequest)
             {
-                await FetchWantedAsync();
+                await FetchQueuedVersionsAsync();
             }
         }
 
-        private async Task FetchWantedAsync()
+        private async Task FetchQueuedVersionsAsync()
         {
             // The source may answer only the first part of a request.
             int answered = 0;
-            while (answered < _wanted.Count)
+            while (answered < _versionsToFetch.Count)
             {
-                List<KeyVersion> remaining = _wanted.GetRange(answered, _wanted.Count - answered);
+                List<KeyVersion> remaining = _versionsToFetch.GetRange(answered, _versionsToFetch.Count - answered);
                 IReadOnlyList<Entry?> answers = await source.ReadVersionsAsync(remaining);
                 foreach (Entry? answer in answers)
                 {
-                    StoreAnswer(_wanted[answered], answer);
+                    PutOrReportMissing(_versionsToFetch[answered], answer);
                     answered++;
                 }
             }
 
-            _wanted.Clear();
+            _versionsToFetch.Clear();
         }
 
-        private void StoreAnswer(KeyVersion version, Entry? answer)
+        private void PutOrReportMissing(KeyVersion version, Entry? answer)
         {
             if (answer is not null && version.Matches(answer))
             {

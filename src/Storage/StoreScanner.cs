@@ -8,12 +8,13 @@ using Diststore.Storage.Bindings;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Reads ranges of rows, one page or step a call. The caller must have entered the engine. Thread-safe.
+/// Reads ranges of rows from RocksDB (the engine), one page or step a call. <see cref="IStore"/> describes the results.
+/// The caller must keep the engine open with <see cref="Engine.Enter"/>. Thread-safe.
 /// </summary>
 internal sealed class StoreScanner(
     Engine engine,
     EntryRows entryRows,
-    ExpiryScanWatermark expiries,
+    ExpiryScanWatermark expiryWatermark,
     ScanSnapshots<Snapshot> snapshots
 )
 {
@@ -21,32 +22,34 @@ internal sealed class StoreScanner(
     // include long values.
     private const int MaxScanBytes = 4 << 20;
 
-    private const int MaxCollectedPerStep = 512; // removed by one write operation
-    private const int MaxScannedPerStep = 8192; // rows
+    // Limits of one step of a search for old tombstones or expired idempotency records. One write operation then
+    // removes all rows that the step has found.
+    private const int MaxFoundRowsPerStep = 512;
+    private const int MaxScannedRowsPerStep = 8192;
 
-    private readonly Lock _expiryScan = new(); // one reader of the expiry index at a time
+    private readonly Lock _expiryScanLock = new(); // one reader of the expiry index at a time
 
     public LocalKeysPage ScanLocalOnly(string? after, string? through, int maxBytes)
     {
         var keys = new List<string>();
-        byte[]? end = through is null ? null : RowFormat.Key(through);
-        long bytes = 0;
+        byte[]? lastAllowedKey = through is null ? null : RowFormat.Key(through);
+        long pageBytes = 0;
         long readBytes = 0;
         using RowIterator rows = engine.Scan(ColumnFamily.Local, snapshot: null, fillCache: false);
         for (SeekPast(rows, after); rows.IsValid; rows.Next())
         {
-            if (end is not null && rows.Key.SequenceCompareTo(end) > 0)
+            if (lastAllowedKey is not null && rows.Key.SequenceCompareTo(lastAllowedKey) > 0)
             {
                 break;
             }
 
-            if (bytes >= maxBytes || readBytes >= MaxScanBytes)
+            if (pageBytes >= maxBytes || readBytes >= MaxScanBytes)
             {
                 return new LocalKeysPage(keys, HasMore: true);
             }
 
             keys.Add(RowFormat.Text(rows.Key));
-            bytes += sizeof(char) * keys[^1].Length;
+            pageBytes += sizeof(char) * keys[^1].Length;
             readBytes += rows.Row.Length;
         }
 
@@ -57,8 +60,8 @@ internal sealed class StoreScanner(
     {
         ImmutableArray<Entry>.Builder entries = ImmutableArray.CreateBuilder<Entry>();
         byte[] prefix = RowFormat.Key(scan.Prefix);
-        long bytes = 0;
-        bool more = false;
+        long pageBytes = 0;
+        bool hasMore = false;
         using Snapshot snapshot = engine.Snapshot();
         StoreState state = StateOf(snapshot);
         EngineReadOptions options = ScanOptions(snapshot);
@@ -80,24 +83,25 @@ internal sealed class StoreScanner(
             }
 
             // If the page is full, this row belongs to the next page.
-            more = entries.Count >= scan.MaxKeys || (entries.Count > 0 && bytes >= scan.MaxBytes);
-            if (more)
+            hasMore = entries.Count >= scan.MaxKeys || (entries.Count > 0 && pageBytes >= scan.MaxBytes);
+            if (hasMore)
             {
                 break;
             }
 
             Entry entry = entryRows.Read(RowFormat.Text(key), key, row, options);
             entries.Add(entry);
-            bytes += entry.SizeBytes;
+            pageBytes += entry.SizeBytes;
         }
 
-        return new KeyPage(entries.DrainToImmutable(), more, state.Applied, state.CompactedThrough);
+        return new KeyPage(entries.DrainToImmutable(), hasMore, state.Applied, state.CompactedThrough);
     }
 
     public HeadPage ScanHeads(HeadScan scan)
     {
         if (scan.Snapshot is { } id)
         {
+            // All pages of this listing share one snapshot. engine.Snapshot is the function that creates it.
             return snapshots.Read(id, engine.Snapshot, shared => ScanHeads(scan, shared));
         }
 
@@ -109,14 +113,14 @@ internal sealed class StoreScanner(
     {
         ImmutableArray<EntryHead>.Builder heads = ImmutableArray.CreateBuilder<EntryHead>();
         byte[] prefix = RowFormat.Key(scan.Prefix);
-        byte[] begin = RowFormat.Key(scan.First);
+        byte[] firstKey = RowFormat.Key(scan.First);
         string? lastKey = null;
         long pageBytes = 0;
         long readBytes = 0;
-        int count = 0;
+        int scannedRows = 0;
         StoreState state = StateOf(snapshot);
         using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot, fillCache: false);
-        for (SeekPast(rows, scan.After, begin); rows.IsValid; rows.Next())
+        for (SeekPast(rows, scan.After, firstKey); rows.IsValid; rows.Next())
         {
             if (!rows.Key.StartsWith(prefix) || RowFormat.IsInternalKey(rows.Key))
             {
@@ -124,12 +128,12 @@ internal sealed class StoreScanner(
             }
 
             bool isFull = heads.Count >= scan.MaxKeys || (heads.Count > 0 && pageBytes >= scan.MaxBytes);
-            if (isFull || count >= HeadScan.MaxRows || readBytes >= MaxScanBytes)
+            if (isFull || scannedRows >= HeadScan.MaxRows || readBytes >= MaxScanBytes)
             {
                 return new HeadPage(heads.DrainToImmutable(), lastKey, state.Applied);
             }
 
-            count++;
+            scannedRows++;
             lastKey = RowFormat.Text(rows.Key);
             readBytes += rows.Key.Length + rows.Row.Length;
             EntryHead head = RowFormat.ReadHead(lastKey, rows.Row);
@@ -147,33 +151,34 @@ internal sealed class StoreScanner(
     public ChangePage ReadChanges(long since, int maxBytes)
     {
         ImmutableArray<Entry>.Builder entries = ImmutableArray.CreateBuilder<Entry>();
-        long bytes = 0;
-        bool more = false;
+        long pageBytes = 0;
+        bool hasMore = false;
         using Snapshot snapshot = engine.Snapshot();
         StoreState state = StateOf(snapshot);
         EngineReadOptions options = ScanOptions(snapshot);
         EpochHistory epochs = EpochsOf(options);
 
         // Rows above the applied position belong to an unfinished sync.
-        long end = state.Applied.Sequence;
+        long appliedSequence = state.Applied.Sequence;
         using RowIterator rows = engine.Scan(ColumnFamily.Changes, snapshot, fillCache: false);
-        for (SeekChange(rows, since); since < end && rows.IsValid; rows.Next())
+        for (SeekFirstChangeAfter(rows, since); since < appliedSequence && rows.IsValid; rows.Next())
         {
-            var row = new RowReader(rows.Key);
-            long sequence = row.Long();
-            if (sequence > end)
+            var indexKey = new RowReader(rows.Key);
+            long sequence = indexKey.Long();
+            if (sequence > appliedSequence)
             {
                 break;
             }
 
-            more = entries.Count > 0 && bytes >= maxBytes;
-            if (more)
+            hasMore = entries.Count > 0 && pageBytes >= maxBytes;
+            if (hasMore)
             {
                 break;
             }
 
-            string key = RowFormat.Text(row.Rest);
-            Entry? entry = entryRows.Read(key, row.Rest, options);
+            // In an index, the key of a row ends with the key of the entry.
+            string key = RowFormat.Text(indexKey.Rest);
+            Entry? entry = entryRows.Read(key, indexKey.Rest, options);
             if (entry is null)
             {
                 throw engine.Fail(
@@ -184,14 +189,14 @@ internal sealed class StoreScanner(
             }
 
             entries.Add(entry);
-            bytes += entry.SizeBytes;
+            pageBytes += entry.SizeBytes;
         }
 
-        long through = more ? entries[^1].Version.Sequence : end;
+        long through = hasMore ? entries[^1].Version.Sequence : appliedSequence;
         return new ChangePage(
             entries.DrainToImmutable(),
             through,
-            !more,
+            IsComplete: !hasMore,
             state.Applied,
             epochs,
             state.CompactedThrough,
@@ -203,37 +208,37 @@ internal sealed class StoreScanner(
     public ChangeIndexPage ReadChangeIndex(long since, int maxRows)
     {
         ImmutableArray<IndexedChange>.Builder found = ImmutableArray.CreateBuilder<IndexedChange>();
-        long bytes = 0;
-        bool more = false;
+        long pageBytes = 0;
+        bool hasMore = false;
         using Snapshot snapshot = engine.Snapshot();
         StoreState state = StateOf(snapshot);
         EpochHistory epochs = EpochsOf(ScanOptions(snapshot));
-        long end = state.Applied.Sequence;
+        long appliedSequence = state.Applied.Sequence;
         using RowIterator rows = engine.Scan(ColumnFamily.Changes, snapshot, fillCache: false);
-        for (SeekChange(rows, since); since < end && rows.IsValid; rows.Next())
+        for (SeekFirstChangeAfter(rows, since); since < appliedSequence && rows.IsValid; rows.Next())
         {
-            var row = new RowReader(rows.Key);
-            long sequence = row.Long();
-            if (sequence > end)
+            var indexKey = new RowReader(rows.Key);
+            long sequence = indexKey.Long();
+            if (sequence > appliedSequence)
             {
                 break;
             }
 
-            more = found.Count >= maxRows || bytes >= ChangeIndexPage.MaxBytes;
-            if (more)
+            hasMore = found.Count >= maxRows || pageBytes >= ChangeIndexPage.MaxBytes;
+            if (hasMore)
             {
                 break;
             }
 
-            found.Add(new IndexedChange(sequence, RowFormat.Text(row.Rest)));
-            bytes += sizeof(char) * found[^1].Key.Length;
+            found.Add(new IndexedChange(sequence, RowFormat.Text(indexKey.Rest)));
+            pageBytes += sizeof(char) * found[^1].Key.Length;
         }
 
-        long through = more ? found[^1].Sequence : end;
+        long through = hasMore ? found[^1].Sequence : appliedSequence;
         return new ChangeIndexPage(
             found.DrainToImmutable(),
             through,
-            !more,
+            IsComplete: !hasMore,
             state.Applied,
             epochs,
             state.CompactedThrough
@@ -242,28 +247,28 @@ internal sealed class StoreScanner(
 
     public List<EntryHead> ReadExpired(DateTimeOffset now, int limit)
     {
-        lock (_expiryScan)
+        lock (_expiryScanLock)
         {
             var heads = new List<EntryHead>();
-            long first = long.MaxValue;
-            long from = expiries.Begin();
+            long firstRowTicks = long.MaxValue;
+            long startTicks = expiryWatermark.Begin();
             using Snapshot snapshot = engine.Snapshot();
             EngineReadOptions options = ScanOptions(snapshot);
             using RowIterator rows = engine.Scan(ColumnFamily.Expiries, snapshot, fillCache: false);
-            for (SeekNumber(rows, Math.Max(from, 0)); heads.Count < limit && rows.IsValid; rows.Next())
+            for (SeekNumber(rows, Math.Max(startTicks, 0)); heads.Count < limit && rows.IsValid; rows.Next())
             {
-                var row = new RowReader(rows.Key);
-                long at = row.Long();
-                first = Math.Min(first, at);
-                if (at > now.UtcTicks)
+                var indexKey = new RowReader(rows.Key);
+                long expiryTicks = indexKey.Long();
+                firstRowTicks = Math.Min(firstRowTicks, expiryTicks);
+                if (expiryTicks > now.UtcTicks)
                 {
                     break;
                 }
 
-                string key = RowFormat.Text(row.Rest);
+                string key = RowFormat.Text(indexKey.Rest);
                 EntryHead? head = engine.Get(
                     ColumnFamily.Entries,
-                    row.Rest,
+                    indexKey.Rest,
                     value => RowFormat.ReadHead(key, value),
                     options
                 );
@@ -279,13 +284,14 @@ internal sealed class StoreScanner(
                 heads.Add(head);
             }
 
-            expiries.Raise(first);
+            expiryWatermark.Raise(firstRowTicks);
             return heads;
         }
     }
 
-    // Returns the oldest tombstones, beginning at the row `from`. If there are more, also returns the row to continue
-    // at.
+    // Returns the oldest tombstones that were ordered before `orderedBefore` and whose sequence is below `keepFrom`. (A
+    // learner still needs the others.) Begins at the key `from` of the tombstone index. If a limit of the step is
+    // reached, also returns the key of the index at which the next step continues.
     public (List<AgedTombstone> Found, byte[]? Next) ReadTombstones(
         byte[]? from,
         DateTimeOffset orderedBefore,
@@ -293,63 +299,65 @@ internal sealed class StoreScanner(
     )
     {
         var found = new List<AgedTombstone>();
-        int count = 0;
+        int scannedRows = 0;
         using RowIterator rows = engine.Scan(ColumnFamily.Tombstones, snapshot: null, fillCache: false);
         for (rows.Seek(from ?? []); rows.IsValid; rows.Next())
         {
-            if (found.Count >= MaxCollectedPerStep || count >= MaxScannedPerStep)
+            if (found.Count >= MaxFoundRowsPerStep || scannedRows >= MaxScannedRowsPerStep)
             {
                 return (found, rows.Key.ToArray());
             }
 
-            count++;
-            var key = new RowReader(rows.Key);
-            long ticks = key.Long();
+            scannedRows++;
+            var indexKey = new RowReader(rows.Key);
+            long ticks = indexKey.Long();
             if (ticks >= orderedBefore.UtcTicks)
             {
                 break;
             }
 
-            long sequence = key.Long();
+            long sequence = indexKey.Long();
             if (sequence < keepFrom)
             {
-                found.Add(new AgedTombstone(ticks, sequence, RowFormat.Text(key.Rest)));
+                found.Add(new AgedTombstone(ticks, sequence, RowFormat.Text(indexKey.Rest)));
             }
         }
 
         return (found, null);
     }
 
-    // Returns the records of a purge, and the sequence up to which the result is complete.
+    // Returns the expired idempotency records that `purge` has to remove, and the sequence up to which it has searched.
     public (List<ExpiredIdempotencyRow> Found, long Through) ReadExpiredIdempotencyRecords(IdempotencyPurge purge)
     {
         var found = new List<ExpiredIdempotencyRow>();
-        int count = 0;
-        long last = purge.After;
+        int scannedRows = 0;
+        long lastScannedSequence = purge.After;
         using RowIterator rows = engine.Scan(ColumnFamily.Changes, snapshot: null, fillCache: false);
         for (SeekNumber(rows, purge.After + 1); rows.IsValid; rows.Next())
         {
-            var row = new RowReader(rows.Key);
-            long sequence = row.Long();
+            var indexKey = new RowReader(rows.Key);
+            long sequence = indexKey.Long();
             if (sequence > purge.End)
             {
                 break;
             }
 
-            bool isStepFull = found.Count >= MaxCollectedPerStep || count >= MaxScannedPerStep;
-            if (isStepFull && sequence > last)
+            bool isStepFull = found.Count >= MaxFoundRowsPerStep || scannedRows >= MaxScannedRowsPerStep;
+
+            // The next step begins after the returned sequence. So a step ends only after all rows of a sequence.
+            if (isStepFull && sequence > lastScannedSequence)
             {
-                return (found, last);
+                return (found, lastScannedSequence);
             }
 
-            count++;
-            last = sequence;
-            if (!RowFormat.IsInternalKey(row.Rest))
+            scannedRows++;
+            lastScannedSequence = sequence;
+            if (!RowFormat.IsInternalKey(indexKey.Rest))
             {
                 continue;
             }
 
-            string key = RowFormat.Text(row.Rest);
+            string key = RowFormat.Text(indexKey.Rest);
             if (purge.Covers(key))
             {
                 found.Add(ExpiredIdempotencyRow.Read(sequence, key, rows.Row));
@@ -379,7 +387,7 @@ internal sealed class StoreScanner(
     private static EngineReadOptions ScanOptions(Snapshot snapshot) =>
         new EngineReadOptions().SetVerifyChecksums(true).SetFillCache(false).SetSnapshot(snapshot);
 
-    private static void SeekChange(RowIterator rows, long since) => SeekNumber(rows, since < 0 ? 0 : since + 1);
+    private static void SeekFirstChangeAfter(RowIterator rows, long since) => SeekNumber(rows, since < 0 ? 0 : since + 1);
 
     // Seeks in an index whose keys begin with a number: a sequence, or a time in ticks.
     private static void SeekNumber(RowIterator rows, long number) => rows.Seek(new RowWriter().Long(number).Written);

@@ -9,7 +9,7 @@ namespace Diststore.Storage;
 /// </summary>
 internal sealed class StoreScrub : IDisposable
 {
-    // Limits of one step, so that a listing waits only a few milliseconds for its thread.
+    // Limits of one step. Scrubs share their threads with listings of keys, which must wait only a few milliseconds.
     private const int MaxStepRows = 4096;
     private const long MaxStepBytes = 1 << 20;
 
@@ -24,8 +24,8 @@ internal sealed class StoreScrub : IDisposable
     private readonly StoreState _state;
     private int _familyIndex; // index in Families
     private byte[] _nextKey = []; // the key at which the next step begins
-    private long _digest;
-    private string? _firstChangedKey; // the first key whose content does not match its stored hash
+    private long _computedDigest;
+    private string? _firstCorruptKey; // the first key whose content does not match its stored hash
 
     public StoreScrub(Engine engine)
     {
@@ -41,7 +41,7 @@ internal sealed class StoreScrub : IDisposable
     public ScrubResult? Step()
     {
         int rowCount = 0;
-        long bytes = 0;
+        long readBytes = 0;
         while (_familyIndex < Families.Length)
         {
             ColumnFamily family = Families[_familyIndex];
@@ -49,24 +49,25 @@ internal sealed class StoreScrub : IDisposable
             using RowIterator? values =
                 family == ColumnFamily.Entries ? _engine.Scan(ColumnFamily.Values, _snapshot, fillCache: false) : null;
             bool holdsEntries = family is ColumnFamily.Entries or ColumnFamily.Local;
-            bool hasSeeked = false;
+            bool isValuesPositioned = false;
             for (rows.Seek(_nextKey); rows.IsValid; rows.Next())
             {
-                if (rowCount >= MaxStepRows || bytes >= MaxStepBytes)
+                if (rowCount >= MaxStepRows || readBytes >= MaxStepBytes)
                 {
                     _nextKey = rows.Key.ToArray();
                     return null;
                 }
 
                 rowCount++;
-                bytes += rows.Key.Length + rows.Row.Length;
+                readBytes += rows.Key.Length + rows.Row.Length;
                 if (holdsEntries && !RowFormat.IsTombstone(rows.Row))
                 {
+                    // Empty if the value is in the entry's own row.
                     ReadOnlySpan<byte> value = RowFormat.HasSeparateValue(rows.Row)
-                        ? FindValue(rows.Key, rows.Row, values!, ref hasSeeked)
+                        ? FindValue(rows.Key, rows.Row, values!, ref isValuesPositioned)
                         : default;
-                    bytes += value.Length;
-                    CheckEntry(family, rows.Key, rows.Row, value);
+                    readBytes += value.Length;
+                    CheckHashAndAddToDigest(family, rows.Key, rows.Row, value);
                 }
             }
 
@@ -74,12 +75,12 @@ internal sealed class StoreScrub : IDisposable
             _nextKey = [];
         }
 
-        return new ScrubResult(_state.Applied, FindDifference());
+        return new ScrubResult(_state.Applied, DescribeDamage());
     }
 
     public void Dispose() => _snapshot.Dispose();
 
-    private void CheckEntry(
+    private void CheckHashAndAddToDigest(
         ColumnFamily family,
         ReadOnlySpan<byte> key,
         ReadOnlySpan<byte> row,
@@ -87,39 +88,43 @@ internal sealed class StoreScrub : IDisposable
     )
     {
         long hash = RowFormat.Hash(key, row, value);
+
+        // The mark of a row that is not a tombstone is the hash with which it was written.
         if (hash != RowFormat.Mark(row))
         {
-            _firstChangedKey ??= RowFormat.Text(key);
+            _firstCorruptKey ??= RowFormat.Text(key);
         }
 
+        // The digest covers neither local-only entries nor internal rows.
         if (family == ColumnFamily.Entries && !RowFormat.IsInternalKey(key))
         {
-            _digest += hash;
+            _computedDigest += hash;
         }
     }
 
-    private string? FindDifference()
+    private string? DescribeDamage()
     {
-        if (_firstChangedKey is not null)
+        if (_firstCorruptKey is not null)
         {
-            return $"the entry of key '{_firstChangedKey}' is not the one that was written";
+            return $"the entry of key '{_firstCorruptKey}' is not the one that was written";
         }
 
-        return _digest != _state.Digest ? "entries are missing, or earlier versions replace them" : null;
+        return _computedDigest != _state.Digest ? "entries are missing, or earlier versions replace them" : null;
     }
 
-    // Entries and values have the same key order. So the iterator seeks only once in a step, and then moves forward.
+    // Returns the value of an entry from its row in the family of long values. Both families have the same key order.
+    // So the iterator `values` seeks only once in a step, and then moves forward.
     private ReadOnlySpan<byte> FindValue(
         ReadOnlySpan<byte> key,
         ReadOnlySpan<byte> row,
         RowIterator values,
-        ref bool hasSeeked
+        ref bool isValuesPositioned
     )
     {
-        if (!hasSeeked)
+        if (!isValuesPositioned)
         {
             values.Seek(key);
-            hasSeeked = true;
+            isValuesPositioned = true;
         }
 
         while (values.IsValid && values.Key.SequenceCompareTo(key) < 0)

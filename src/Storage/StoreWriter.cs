@@ -11,12 +11,14 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Implements the write operations. Each writes one atomic batch, by the rules of <see cref="StoreState"/>. When an
-/// operation returns, its batch is visible but not synced, see <see cref="GroupCommitter"/>. Writer thread only.
+/// Implements the write operations of <see cref="IStore"/>. Each writes one atomic <see cref="RowBatch"/> to RocksDB
+/// (the engine), by the rules of <see cref="StoreState"/>. When an operation returns, its rows are visible but not
+/// fsynced. <see cref="GroupCommitter"/> runs the operations and fsyncs. It needs a result, so operations that have
+/// none return true. A "sync" here is always a learner's transfer of the primary's data. Writer thread only.
 /// </summary>
 internal sealed class StoreWriter
 {
-    // Limits of one operation, so that others wait only a few milliseconds.
+    // Limits of one call of RemoveMissing, so that other operations wait only a few milliseconds.
     private const int MaxRemovedEntries = 1024;
     private const int MaxScannedRows = 16 * 1024;
 
@@ -26,13 +28,13 @@ internal sealed class StoreWriter
     private readonly StorageInstruments _instruments;
     private readonly TimeProvider _time;
     private readonly string _clusterId;
-    private readonly Guid _id;
-    private readonly ExpiryScanWatermark _expiries;
-    private readonly RowWriter _row = new();
-    private readonly Dictionary<string, StoredRow?> _table = RowBatch.NewTable();
+    private readonly Guid _storeId;
+    private readonly ExpiryScanWatermark _expiryWatermark;
+    private readonly RowWriter _rowBuffer = new();
+    private readonly Dictionary<string, StoredRow?> _reusedHeaders = RowBatch.NewTable();
     private volatile StoreState _state;
-    private long _manifestLength = -1; // the manifest's length when all meta rows were last written
-    private RangeCleanup? _cleanup; // set while the write of a page takes several operations
+    private long _manifestLengthAtFullMetaWrite = -1; // see WriteMeta
+    private RangeCleanup? _cleanup; // set while one page of a full sync takes several calls of WritePage
     private long _startedSyncs;
 
     public StoreWriter(
@@ -51,27 +53,27 @@ internal sealed class StoreWriter
         _instruments = instruments;
         _time = options.TimeProvider;
         _clusterId = options.ClusterId;
-        _expiries = expiries;
-        _id = opened.Id;
+        _expiryWatermark = expiries;
+        _storeId = opened.Id;
         _state = opened.State;
     }
 
-    /// <summary>The last written state, synced or not. Thread-safe.</summary>
+    /// <summary>The last written state, fsynced or not. Thread-safe.</summary>
     public StoreState State => _state;
 
     public StoreState Adopt(MasterView view, bool asPrimary)
     {
-        using var batch = NewBatch();
+        using var rows = NewRowBatch();
 
         // Writes even if nothing changes, because a node adopts its view again to test whether the disk accepts writes.
-        Write(batch, State.WithView(view, asPrimary, ReadHighestVersion), evenIfUnchanged: true);
+        Write(rows, State.WithView(view, asPrimary, ReadHighestVersion), evenIfUnchanged: true);
         return State;
     }
 
     public bool ForgetView(long epoch, Guid cluster)
     {
-        using var batch = NewBatch();
-        Write(batch, State.WithoutView(epoch, cluster));
+        using var rows = NewRowBatch();
+        Write(rows, State.WithoutView(epoch, cluster));
         return true;
     }
 
@@ -84,12 +86,14 @@ internal sealed class StoreWriter
         }
 
         StoreState next = State.WithAppended(appended);
+
+        // WithAppended returns the same state if the log already has the batch, as after a repeated call.
         bool isNew = !ReferenceEquals(next, State);
         if (isNew)
         {
-            using var batch = NewBatch();
-            batch.PutPending(appended);
-            Write(batch, next);
+            using var rows = NewRowBatch();
+            rows.PutPending(appended);
+            Write(rows, next);
         }
 
         return new AppendResult(status, State.Last);
@@ -102,15 +106,15 @@ internal sealed class StoreWriter
             return false;
         }
 
-        using var batch = NewBatch();
-        Write(batch, next);
+        using var rows = NewRowBatch();
+        Write(rows, next);
         return true;
     }
 
     public StoreState Apply(LogPosition commit)
     {
         (ImmutableList<Batch> applied, StoreState next) = State.ApplyThrough(commit);
-        using var rows = NewBatch();
+        using var rows = NewRowBatch();
         foreach (Batch batch in applied)
         {
             foreach (Entry entry in batch.Entries)
@@ -125,21 +129,21 @@ internal sealed class StoreWriter
 
     public bool RememberCandidate(long epoch, MasterId candidate)
     {
-        using var batch = NewBatch();
-        Write(batch, State.WithCandidate(epoch, candidate));
+        using var rows = NewRowBatch();
+        Write(rows, State.WithCandidate(epoch, candidate));
         return true;
     }
 
     public WriteOutcome PutLocal(Entry entry, long maxBytes)
     {
-        long? old = LocalBytesOf(entry.Key);
-        long bytes = RowFormat.LiveBytes(entry);
-        WriteOutcome outcome = State.EvaluateLocal(old, bytes, maxBytes);
+        long? oldBytes = LocalBytesOf(entry.Key);
+        long newBytes = RowFormat.LiveBytes(entry);
+        WriteOutcome outcome = State.EvaluateLocal(oldBytes, newBytes, maxBytes);
         if (outcome != WriteOutcome.OverQuota)
         {
-            using var batch = NewBatch();
-            batch.PutLocal(entry);
-            Write(batch, State.WithLocal(old, bytes));
+            using var rows = NewRowBatch();
+            rows.PutLocal(entry);
+            Write(rows, State.WithLocal(oldBytes, newBytes));
         }
 
         return outcome;
@@ -147,25 +151,26 @@ internal sealed class StoreWriter
 
     public bool DeleteLocal(string key)
     {
-        long? old = LocalBytesOf(key);
-        if (old is null)
+        long? oldBytes = LocalBytesOf(key);
+        if (oldBytes is null)
         {
             return false;
         }
 
-        using var batch = NewBatch();
-        batch.DeleteLocal(key);
-        Write(batch, State.WithLocal(old, bytes: null));
+        using var rows = NewRowBatch();
+        rows.DeleteLocal(key);
+        Write(rows, State.WithLocal(oldBytes, bytes: null));
         return true;
     }
 
+    // Returns the size in bytes of a local-only entry's key and value, or null if there is no such entry.
     private long? LocalBytesOf(string key)
     {
-        byte[] bytes = RowFormat.Key(key);
-        return _engine.Get<long?>(ColumnFamily.Local, bytes, row => RowFormat.ReadHeader(bytes.Length, row).LiveBytes);
+        byte[] encodedKey = RowFormat.Key(key);
+        return _engine.Get<long?>(ColumnFamily.Local, encodedKey, row => RowFormat.ReadHeader(encodedKey.Length, row).LiveBytes);
     }
 
-    private RowBatch NewBatch() => new(_engine, _table);
+    private RowBatch NewRowBatch() => new(_engine, _reusedHeaders);
 
     // Returns the version of the entry with the highest sequence.
     private LogPosition ReadHighestVersion()
@@ -177,6 +182,7 @@ internal sealed class StoreWriter
             return LogPosition.Zero;
         }
 
+        // In the change index, the entry's key follows its sequence.
         ReadOnlySpan<byte> key = changes.Key[sizeof(long)..];
         int length = key.Length;
         StoredRow? header = _engine.Get<StoredRow?>(ColumnFamily.Entries, key, row =>
@@ -194,13 +200,14 @@ internal sealed class StoreWriter
         return header.Value.Version;
     }
 
-    // Replaces the counts in `next` by those of the batch, and deletes the rows of batches that are no longer pending.
-    // The cache drops the entries before the batch becomes visible.
-    private void Write(RowBatch batch, StoreState next, bool evenIfUnchanged = false)
+    // Writes the rows together with the state `next`, whose counts become the current ones plus the changes in `rows`.
+    // Also deletes the rows of log batches that are no longer pending. The entry cache drops the changed keys before
+    // the new rows become visible.
+    private void Write(RowBatch rows, StoreState next, bool evenIfUnchanged = false)
     {
         StoreState old = State;
-        next = batch.WithCounts(next, old);
-        if (batch.IsEmpty && next == old && !evenIfUnchanged)
+        next = rows.WithCounts(next, old);
+        if (rows.IsEmpty && next == old && !evenIfUnchanged)
         {
             return;
         }
@@ -209,44 +216,48 @@ internal sealed class StoreWriter
         {
             foreach (Batch dropped in old.Pending.Except(next.Pending))
             {
-                batch.DeletePending(dropped);
+                rows.DeletePending(dropped);
             }
         }
 
-        WriteMeta(batch, old, next);
-        _expiries.Lower(batch.EarliestExpiry);
-        _cache.StartChange(batch.Keys);
+        WriteMeta(rows, old, next);
+        _expiryWatermark.Lower(rows.EarliestExpiry);
+        _cache.StartChange(rows.Keys);
         try
         {
-            batch.Write();
+            rows.Write();
         }
         finally
         {
-            _cache.EndChange(batch.Keys);
-            _expiries.Written();
+            _cache.EndChange(rows.Keys);
+            _expiryWatermark.Written();
         }
 
         _state = next;
         _directory.MarkWritten(_engine.Sequence);
-        _instruments.OnBatchWritten(batch.Bytes);
+        _instruments.OnBatchWritten(rows.Bytes);
     }
 
-    // Writes all meta rows again after the engine has written table files. Otherwise one table would have the only copy
-    // of the store's id and epochs. No other node has them, so a repair would fail if that table is damaged.
-    private void WriteMeta(RowBatch batch, StoreState old, StoreState next)
+    // Usually writes only the meta rows that change. Writes all of them if the engine's manifest has grown, which means
+    // that the engine has written table files. Otherwise one table file would have the only copy of the store's id and
+    // epoch history. No other node has them, so a repair would fail if that file is damaged.
+    private void WriteMeta(RowBatch rows, StoreState old, StoreState next)
     {
-        if (_manifestLength == _directory.ManifestLength)
+        if (_manifestLengthAtFullMetaWrite == _directory.ManifestLength)
         {
-            MetaRows.Write(_row, batch.PutMeta, old, next);
+            MetaRows.Write(_rowBuffer, rows.PutMeta, old, next);
         }
         else
         {
-            MetaRows.WriteAll(_row, batch.PutMeta, _clusterId, _id, next);
-            _manifestLength = _directory.ManifestLength;
+            MetaRows.WriteAll(_rowBuffer, rows.PutMeta, _clusterId, _storeId, next);
+            _manifestLengthAtFullMetaWrite = _directory.ManifestLength;
         }
     }
 
-    /// <summary>Number of syncs started. A sync invalidates the results of earlier scans. Thread-safe.</summary>
+    /// <summary>
+    /// The number of syncs that this store has started as a learner since it was opened. A sync replaces rows, so the
+    /// result of a scan is stale if this number has changed since. Thread-safe.
+    /// </summary>
     public long LearnerSyncs => Volatile.Read(ref _startedSyncs);
 
     public bool StartSync(long epoch, SyncKind kind, Guid history)
@@ -258,19 +269,24 @@ internal sealed class StoreWriter
 
         _cleanup = null;
         Volatile.Write(ref _startedSyncs, _startedSyncs + 1);
-        using var batch = NewBatch();
-        Write(batch, started);
+        using var rows = NewRowBatch();
+        Write(rows, started);
         return true;
     }
 
+    /// <summary>
+    /// Writes a page of a full sync, which covers the keys after <paramref name="after"/>. First removes the entries in
+    /// that range that the page lacks. If that takes several operations, returns <see cref="PageOutcome.Partial"/>, and
+    /// the caller passes the same page again.
+    /// </summary>
     public PageOutcome WritePage(long epoch, string? after, KeyPage page)
     {
         StoreState state = State;
         (bool isAccepted, StoreState stateIfRefused) = state.EvaluatePage(epoch, after, page);
-        using var batch = NewBatch();
+        using var rows = NewRowBatch();
         if (!isAccepted)
         {
-            Write(batch, stateIfRefused);
+            Write(rows, stateIfRefused);
             return PageOutcome.Refused;
         }
 
@@ -283,10 +299,10 @@ internal sealed class StoreWriter
         bool coversKeys = page.LastKey(after) is not null || !page.HasMore;
         if (coversKeys)
         {
-            bool isCleanedUp = RemoveMissing(batch, after, _cleanup);
+            bool isCleanedUp = RemoveMissing(rows, after, _cleanup);
             if (!isCleanedUp)
             {
-                Write(batch, state);
+                Write(rows, state);
                 return PageOutcome.Partial;
             }
         }
@@ -296,10 +312,10 @@ internal sealed class StoreWriter
         DateTimeOffset now = _time.GetUtcNow();
         foreach (Entry entry in page.Entries)
         {
-            batch.Put(entry, now, ExistingRowOf(entry.Key, after, existing));
+            rows.Put(entry, now, ExistingRowOf(entry.Key, after, existing));
         }
 
-        Write(batch, state.AfterPage(after, page));
+        Write(rows, state.AfterPage(after, page));
         return PageOutcome.Written;
     }
 
@@ -322,79 +338,84 @@ internal sealed class StoreWriter
             return false;
         }
 
-        using var batch = NewBatch();
+        using var rows = NewRowBatch();
         DateTimeOffset now = _time.GetUtcNow(); // the page has no write times, so tombstones age from now
         foreach (Entry entry in page.Entries)
         {
-            batch.Put(entry, now);
+            rows.Put(entry, now);
         }
 
-        Write(batch, next);
+        Write(rows, next);
         return true;
     }
 
-    /// <summary>Removes the found tombstones below <paramref name="keepFrom"/> that still exist.</summary>
+    /// <summary>
+    /// Removes those of the found tombstones that still exist and whose sequence is below <paramref name="keepFrom"/>,
+    /// the first sequence that a learner still needs.
+    /// </summary>
     public bool PurgeTombstones(List<AgedTombstone> found, long keepFrom)
     {
-        long end = State.CompactableThrough(keepFrom);
+        long lastRemovableSequence = State.CompactableThrough(keepFrom);
         long compactedThrough = 0;
-        using var batch = NewBatch();
+        using var rows = NewRowBatch();
         foreach ((long ticks, long sequence, string key) in found)
         {
-            if (sequence > end)
+            if (sequence > lastRemovableSequence)
             {
                 continue;
             }
 
             // If the index row still exists, the tombstone was not replaced.
-            if (HasRow(ColumnFamily.Tombstones, RowFormat.TombstoneKey(_row, ticks, sequence, key)))
+            if (HasRow(ColumnFamily.Tombstones, RowFormat.TombstoneKey(_rowBuffer, ticks, sequence, key)))
             {
-                // The index has no epoch, and removing a row needs only the sequence.
+                // The epoch 0 is a placeholder: the index has no epoch, and a removal needs only the sequence.
                 var header = new StoredRow(new LogPosition(0, sequence), ticks, ExpiryTicks: null, LiveBytes: 0);
-                batch.Remove(key, ExistingRow.Entry(header));
+                rows.Remove(key, ExistingRow.Entry(header));
                 compactedThrough = Math.Max(compactedThrough, sequence);
             }
         }
 
-        Write(batch, State.WithCompactedThrough(compactedThrough));
+        Write(rows, State.WithCompactedThrough(compactedThrough));
         return true;
     }
 
     /// <summary>
-    /// Removes expired idempotency records, unless they were replaced since the scan, and records how far they are
-    /// purged. Returns false and changes nothing if a sync has started since the scan.
+    /// Removes the expired idempotency records that a scan has found, unless they were replaced since. Records that
+    /// they are purged up to the sequence <paramref name="through"/>. Returns false and changes nothing if a learner's
+    /// sync has started since the scan.
     /// </summary>
     public bool PurgeIdempotencyRecords(
         IdempotencyPurge purge,
         List<ExpiredIdempotencyRow> found,
         long through,
-        long syncs
+        long syncsBeforeScan
     )
     {
-        if (syncs != _startedSyncs)
+        if (syncsBeforeScan != _startedSyncs)
         {
             return false;
         }
 
-        using var batch = NewBatch();
+        using var rows = NewRowBatch();
         foreach ((long sequence, string key, ExistingRow row) in found)
         {
-            if (HasRow(ColumnFamily.Changes, RowFormat.ChangeKey(_row, sequence, key)))
+            if (HasRow(ColumnFamily.Changes, RowFormat.ChangeKey(_rowBuffer, sequence, key)))
             {
-                batch.Remove(key, row);
+                rows.Remove(key, row);
             }
         }
 
-        Write(batch, State.WithPurged(purge, through));
+        Write(rows, State.WithPurged(purge, through));
         return true;
     }
 
     private bool HasRow(ColumnFamily family, RowWriter key) => _engine.Get(family, key.Written, static _ => true);
 
-    // Removes entries in the page's range that the page lacks, and collects the headers of the others for the write
-    // that follows. Returns false if one operation's limit is reached. Several batches are safe, because a store serves
-    // no reads during a full sync, and the same page can be written again after a crash.
-    private bool RemoveMissing(RowBatch batch, string? after, RangeCleanup cleanup)
+    // Removes the entries in the page's range of keys that the page lacks. Collects the headers of the others, so that
+    // WritePage need not read them again. Returns false if it stops at MaxRemovedEntries or MaxScannedRows; the next
+    // call continues there. The page need not be written atomically, because a store serves no reads during a full
+    // sync, and the same page can be written again after a crash.
+    private bool RemoveMissing(RowBatch rows, string? after, RangeCleanup cleanup)
     {
         KeyPage page = cleanup.Page;
         // The range begins after `afterKey` and ends with `lastKey`. A null key means that the range is open at that
@@ -409,35 +430,35 @@ internal sealed class StoreWriter
         int scanned = 0;
         int removed = 0;
         byte[]? startKey = cleanup.ResumeKey ?? afterKey;
-        using RowIterator rows = _engine.Scan(ColumnFamily.Entries, snapshot: null, fillCache: false);
-        for (rows.Seek(startKey ?? []); rows.IsValid; rows.Next())
+        using RowIterator entryRows = _engine.Scan(ColumnFamily.Entries, snapshot: null, fillCache: false);
+        for (entryRows.Seek(startKey ?? []); entryRows.IsValid; entryRows.Next())
         {
-            if (lastKey is not null && rows.Key.SequenceCompareTo(lastKey) > 0)
+            if (lastKey is not null && entryRows.Key.SequenceCompareTo(lastKey) > 0)
             {
                 break;
             }
 
-            if (afterKey is not null && rows.Key.SequenceEqual(afterKey))
+            if (afterKey is not null && entryRows.Key.SequenceEqual(afterKey))
             {
                 continue;
             }
 
             if (removed >= MaxRemovedEntries || scanned >= MaxScannedRows)
             {
-                cleanup.ResumeKey = rows.Key.ToArray();
+                cleanup.ResumeKey = entryRows.Key.ToArray();
                 return false;
             }
 
             scanned++;
-            string key = RowFormat.Text(rows.Key);
-            StoredRow row = RowFormat.ReadHeader(rows.Key.Length, rows.Row);
+            string key = RowFormat.Text(entryRows.Key);
+            StoredRow row = RowFormat.ReadHeader(entryRows.Key.Length, entryRows.Row);
             if (cleanup.Keys.Contains(key))
             {
                 cleanup.Existing[key] = row;
             }
             else
             {
-                batch.Remove(key, ExistingRow.Entry(row));
+                rows.Remove(key, ExistingRow.Entry(row));
                 removed++;
             }
         }
@@ -448,13 +469,14 @@ internal sealed class StoreWriter
     /// <summary>Progress of <see cref="RemoveMissing"/> for one page.</summary>
     private sealed class RangeCleanup(KeyPage page)
     {
-        private HashSet<string>? _keys; // created on demand: most pages fill an empty range
+        private HashSet<string>? _keys; // created on demand: usually the store has no entries in the page's range
 
         public KeyPage Page => page;
 
         public HashSet<string> Keys =>
             _keys ??= page.Entries.Select(static entry => entry.Key).ToHashSet(StringComparer.Ordinal);
 
+        /// <summary>The headers of the store's present entries whose keys the page also has.</summary>
         public Dictionary<string, StoredRow> Existing { get; } = new(StringComparer.Ordinal);
 
         /// <summary>The key to continue with.</summary>
@@ -472,14 +494,16 @@ internal readonly record struct ExpiredIdempotencyRow(long Sequence, string Key,
     /// <summary>Parses a row of the change index.</summary>
     public static ExpiredIdempotencyRow Read(long sequence, string key, ReadOnlySpan<byte> row)
     {
-        int bytes = new RowReader(row).Int();
-        bool hasSeparateValue = bytes - key.Length > RowFormat.MaxInlineBytes; // the key is ASCII
-        // The index has no epoch, and removing a row needs only the sequence.
+        int liveBytes = new RowReader(row).Int();
+        bool hasSeparateValue = liveBytes - key.Length > RowFormat.MaxInlineBytes; // one byte a char: ASCII
+        // The epoch 0 is a placeholder: the index has no epoch, and a removal needs only the sequence.
         var version = new LogPosition(0, sequence);
-        var header = new StoredRow(version, TombstoneTicks: null, ExpiryTicks: null, bytes, hasSeparateValue);
+        var header = new StoredRow(version, TombstoneTicks: null, ExpiryTicks: null, liveBytes, hasSeparateValue);
         return new ExpiredIdempotencyRow(sequence, key, ExistingRow.Entry(header));
     }
 }
 
-/// <summary>A row of the tombstone index.</summary>
+/// <summary>
+/// A row of the tombstone index. <c>Ticks</c> is the UTC time from which the tombstone's retention counts.
+/// </summary>
 internal readonly record struct AgedTombstone(long Ticks, long Sequence, string Key);

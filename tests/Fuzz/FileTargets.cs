@@ -48,7 +48,7 @@ internal static class FileTargets
         try
         {
             IConfiguration settings = ConfigFile.Parse("settings.json", new MemoryStream(input));
-            Assert.Single(SiloSettings.Read(settings, count: null));
+            Assert.Single(SiloSettings.Read(settings, nodeCount: null));
             return true;
         }
         catch (ConfigurationException exception)

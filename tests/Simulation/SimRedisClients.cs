@@ -238,9 +238,9 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
         public void LogOut() { }
 
-        public bool TryHoldReplies(int bytes) => true;
+        public bool TryHoldReplies(int totalBytes) => true;
 
-        public bool TryHoldCommands(int bytes) => true;
+        public bool TryHoldCommands(int totalBytes) => true;
 
         public bool TryBecomeSubscriber() => false;
 

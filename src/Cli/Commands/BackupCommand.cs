@@ -86,9 +86,11 @@ internal sealed class BackupCommand : ClusterCommand
         }
         else
         {
+            // There is no stream for a regular or new file. It appears only when the backup is complete.
             file = Path.GetFullPath(file);
             bool overwrite = parsed.GetValue(_overwrite);
-            if (!overwrite && File.Exists(FileNames.FollowLinks(file))) // a link may lead to a new file
+            // Checks the target of a symbolic link: a link to a file that does not exist yet needs no --overwrite.
+            if (!overwrite && File.Exists(FileNames.FollowLinks(file)))
             {
                 throw new UsageException($"{file} exists; use --overwrite to replace it");
             }

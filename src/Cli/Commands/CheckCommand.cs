@@ -51,6 +51,7 @@ internal sealed class CheckCommand : CliCommand
         AddParameters(_masters, _nodes, _wait);
     }
 
+    /// <summary>Maps every failure to "critical", because monitoring systems know only the health levels.</summary>
     /// <inheritdoc/>
     protected override int MapExitCode(int code) => (int)HealthLevel.Critical;
 
@@ -74,7 +75,7 @@ internal sealed class CheckCommand : CliCommand
         return (int)health.Level;
     }
 
-    // Returns the last result if the time of --wait has passed.
+    // Checks until the cluster is healthy or the time of --wait has passed, and returns the last result.
     private async Task<Health> CheckUntilHealthyAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
         ExpectedCluster expected = ParseExpectedCluster(parsed);
@@ -94,6 +95,7 @@ internal sealed class CheckCommand : CliCommand
     private ExpectedCluster ParseExpectedCluster(ParseResult parsed)
     {
         int masters = parsed.GetValue(_masters);
+        // Without --nodes, one live node is enough. The option is either a number or a list of names.
         string nodes = parsed.GetValue(_nodes) ?? "1";
         string[] names = [];
         if (!int.TryParse(nodes, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out int count))

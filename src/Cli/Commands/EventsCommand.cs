@@ -9,7 +9,9 @@ internal sealed class EventsCommand : ClusterCommand
 {
     private const int DefaultLimit = 100;
     private const int MaxLimit = 1_000; // the API returns no more
-    private const int MaxKnownIds = 10 * MaxLimit; // above it, --follow forgets all but the latest ids
+
+    // --follow remembers the ids of the events that it has seen. Above this number, it keeps only the latest ones.
+    private const int MaxKnownIds = 10 * MaxLimit;
     private const double FollowTimeoutSeconds = 5;
 
     private readonly Option<int> _limit = new("--limit")
@@ -54,6 +56,7 @@ internal sealed class EventsCommand : ClusterCommand
 
         OutputKind output = OutputOf(parsed);
         bool isFollowing = parsed.GetValue(_follow);
+        // --follow must know all existing events, also those beyond --limit. Otherwise it would later show them as new.
         ClusterEvent[] latest = await client.Cluster.GetEventsAsync(isFollowing ? MaxLimit : limit, cancellationToken);
         await WriteAsync(output, latest.Take(limit));
         if (isFollowing)
@@ -95,6 +98,9 @@ internal sealed class EventsCommand : ClusterCommand
         }
     }
 
+    /// <summary>
+    /// Prints events with the oldest first. They are given with the newest first, as the API returns them.
+    /// </summary>
     private async Task WriteAsync(OutputKind output, IEnumerable<ClusterEvent> events)
     {
         foreach (ClusterEvent clusterEvent in events.Reverse())

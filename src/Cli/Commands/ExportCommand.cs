@@ -10,7 +10,7 @@ namespace Diststore.Cli.Commands;
 /// <summary>Exports entries as lines of JSON.</summary>
 internal sealed class ExportCommand : ClusterCommand
 {
-    // The size of a write to the file.
+    // Lines are collected until they have this size, and then written to the file together.
     private const int BufferBytes = 256 * 1024;
 
     private readonly Argument<string?> _file = new("file")
@@ -50,13 +50,15 @@ internal sealed class ExportCommand : ClusterCommand
     {
         string? name = parsed.GetValue(_file);
         string prefix = parsed.GetValue(_prefix) ?? "";
+        // An export is not a snapshot. A watch from this position shows all changes that it may have missed.
         string startPosition = await client.GetPositionAsync(cancellationToken);
-        long keys;
+        long keyCount;
         Stream? stream = await FileNames.OpenOutputAsync(Terminal, name, cancellationToken);
         if (stream is null)
         {
+            // The name is that of a regular or new file, which appears only when the export is complete.
             await using var file = new AtomicFile(name!);
-            keys = await WriteAsync(client, prefix, file.Content, cancellationToken);
+            keyCount = await WriteAsync(client, prefix, file.Content, cancellationToken);
             file.Complete(overwrite: true);
         }
         else if (stream == Terminal.Output)
@@ -69,16 +71,16 @@ internal sealed class ExportCommand : ClusterCommand
         {
             await using (stream)
             {
-                keys = await WriteAsync(client, prefix, stream, cancellationToken);
+                keyCount = await WriteAsync(client, prefix, stream, cancellationToken);
             }
         }
 
         await Terminal.Text.WriteLineAsync(
             OutputOf(parsed) switch
             {
-                OutputKind.Json => CliJson.Line(new ExportOutput(keys, startPosition)),
-                OutputKind.Plain => $"{keys}\t{startPosition}",
-                _ => $"{keys:N0} keys exported. Changes since the start: diststore watch --since {startPosition}",
+                OutputKind.Json => CliJson.Line(new ExportOutput(keyCount, startPosition)),
+                OutputKind.Plain => $"{keyCount}\t{startPosition}",
+                _ => $"{keyCount:N0} keys exported. Changes since the start: diststore watch --since {startPosition}",
             }
         );
         return ExitCode.Success;
@@ -91,7 +93,7 @@ internal sealed class ExportCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
-        long keys = 0;
+        long keyCount = 0;
         using var progress = new ProgressLine(Terminal);
         var buffer = new ArrayBufferWriter<byte>(BufferBytes);
         await using Utf8JsonWriter json = EntryJson.Writer(buffer);
@@ -99,16 +101,16 @@ internal sealed class ExportCommand : ClusterCommand
         await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, options, cancellationToken))
         {
             FileEntry.Write(json, buffer, entry);
-            keys++;
+            keyCount++;
             if (buffer.WrittenCount >= BufferBytes)
             {
                 await destination.WriteAsync(buffer.WrittenMemory, cancellationToken);
                 buffer.ResetWrittenCount();
-                progress.ReportKeys(keys);
+                progress.ReportKeys(keyCount);
             }
         }
 
         await destination.WriteAsync(buffer.WrittenMemory, cancellationToken);
-        return keys;
+        return keyCount;
     }
 }

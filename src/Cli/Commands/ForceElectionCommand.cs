@@ -16,7 +16,7 @@ internal sealed class ForceElectionCommand : ClusterCommand
         Description = "The node whose data the cluster will use.",
         HelpName = "NODE",
     };
-    private readonly Option<bool> _accept = new(AcceptOptionName)
+    private readonly Option<bool> _acceptDataLoss = new(AcceptOptionName)
     {
         Description = "Do not ask for confirmation. Acknowledged writes may be lost.",
     };
@@ -30,7 +30,7 @@ internal sealed class ForceElectionCommand : ClusterCommand
             "diststore force-election b"
         )
     {
-        AddParameters(_node, _accept);
+        AddParameters(_node, _acceptDataLoss);
     }
 
     /// <inheritdoc/>
@@ -41,12 +41,12 @@ internal sealed class ForceElectionCommand : ClusterCommand
     )
     {
         string node = parsed.GetRequiredValue(_node);
-        ClusterState before = await client.Cluster.GetAsync(cancellationToken);
+        ClusterState stateBefore = await client.Cluster.GetAsync(cancellationToken);
 
         // Uses standard error, because standard output is only for the result.
-        await Terminal.Error.WriteLineAsync(ClusterText.Table(before));
-        await Terminal.Error.WriteLineAsync(DescribeLoss(node, before));
-        if (!parsed.GetValue(_accept))
+        await Terminal.Error.WriteLineAsync(ClusterText.Table(stateBefore));
+        await Terminal.Error.WriteLineAsync(DescribeLoss(node, stateBefore));
+        if (!parsed.GetValue(_acceptDataLoss))
         {
             if (await GetRefusalReasonAsync(client, node, cancellationToken) is { } refusal)
             {
@@ -109,16 +109,17 @@ internal sealed class ForceElectionCommand : ClusterCommand
         }
 
         text += $". All other nodes replace their data with that of {node}.";
-        NodeRow? furthest = rows.MaxBy(EndOfLog);
-        if (furthest is not null && EndOfLog(furthest).CompareTo(EndOfLog(chosen)) > 0)
+        NodeRow? mostAdvanced = rows.MaxBy(EndOfLog);
+        if (mostAdvanced is not null && EndOfLog(mostAdvanced).CompareTo(EndOfLog(chosen)) > 0)
         {
-            text += $" {furthest.Name} holds more of the log, up to {furthest.Last}. Choose it to lose less.";
+            text += $" {mostAdvanced.Name} holds more of the log, up to {mostAdvanced.Last}. Choose it to lose less.";
         }
 
         return text;
     }
 
-    // Nodes are compared by the end of their log, because the number of keys does not show which writes are missing.
+    // Returns the last position in a node's log, or (0, 0) if it is unknown. Nodes are compared by it, because their
+    // numbers of keys do not show which writes they lack.
     private static (long Epoch, long Sequence) EndOfLog(NodeRow? row)
     {
         if (

@@ -17,7 +17,7 @@ internal sealed class KeysCommand : ClusterCommand
 
     private readonly Option<bool> _values = new("--values") { Description = "Include the values." };
     private readonly Option<bool> _count = new("--count") { Description = "Print only the number of keys." };
-    private readonly Option<bool> _null = new("--null", "-0")
+    private readonly Option<bool> _nulSeparated = new("--null", "-0")
     {
         Description = "End each key with NUL and do not escape it, for xargs -0.",
     };
@@ -34,7 +34,7 @@ internal sealed class KeysCommand : ClusterCommand
             "diststore keys old/ -0 | xargs -0 -r -n 1 diststore delete --"
         )
     {
-        AddParameters(_prefix, _values, _count, _null);
+        AddParameters(_prefix, _values, _count, _nulSeparated);
     }
 
     /// <inheritdoc/>
@@ -45,15 +45,15 @@ internal sealed class KeysCommand : ClusterCommand
     )
     {
         string prefix = parsed.GetValue(_prefix) ?? "";
-        bool endsWithNull = parsed.GetValue(_null);
+        bool isNulSeparated = parsed.GetValue(_nulSeparated);
         OutputKind output = OutputOf(parsed);
-        Option<bool>[] exclusiveOptions = [_values, _count, _null];
+        Option<bool>[] exclusiveOptions = [_values, _count, _nulSeparated];
         if (exclusiveOptions.Count(option => parsed.GetValue(option)) > 1)
         {
             throw new UsageException("--values, --count and --null cannot be combined");
         }
 
-        if (output == OutputKind.Json && endsWithNull)
+        if (output == OutputKind.Json && isNulSeparated)
         {
             throw new UsageException("--null cannot be combined with JSON");
         }
@@ -65,7 +65,7 @@ internal sealed class KeysCommand : ClusterCommand
             return ExitCode.Success;
         }
 
-        if (output == OutputKind.Table && !endsWithNull)
+        if (output == OutputKind.Table && !isNulSeparated)
         {
             await Terminal.Text.WriteLineAsync($"{"BYTES", 13}  {"VERSION", -12}  {"EXPIRES", -20}  KEY");
         }
@@ -82,7 +82,7 @@ internal sealed class KeysCommand : ClusterCommand
 
         await foreach (EntryInfo info in client.ListAsync(prefix, options: null, cancellationToken))
         {
-            if (endsWithNull)
+            if (isNulSeparated)
             {
                 await Terminal.Text.WriteAsync($"{info.Key}\0");
             }

@@ -9,7 +9,7 @@ namespace Diststore.Cli.Commands;
 /// <summary>Reserves the role of a master during maintenance.</summary>
 internal sealed class MaintenanceCommand : ClusterCommand
 {
-    private static readonly TimeSpan MaxTime = TimeSpan.FromDays(1);
+    private static readonly TimeSpan MaxDuration = TimeSpan.FromDays(1);
 
     private readonly Argument<string> _node = new("node") { Description = "The master's name.", HelpName = "NODE" };
     private readonly Option<string?> _for = new("--for")
@@ -42,14 +42,15 @@ internal sealed class MaintenanceCommand : ClusterCommand
     {
         string node = parsed.GetRequiredValue(_node);
         bool ends = parsed.GetValue(_end);
-        string? duration = parsed.GetValue(_for);
-        bool begins = duration is not null;
+        string? durationText = parsed.GetValue(_for);
+        bool begins = durationText is not null;
         if (begins == ends)
         {
             throw new UsageException("give either --for TIME or --end");
         }
 
-        TimeSpan time = duration is null ? TimeSpan.Zero : ParseDuration(duration);
+        // For --end the time is zero, which ends the reservation.
+        TimeSpan time = durationText is null ? TimeSpan.Zero : ParseDuration(durationText);
 
         ClusterState state = await client.Cluster.SetMaintenanceAsync(node, time, cancellationToken);
         string seconds = Math.Floor(time.TotalSeconds).ToString("N0", CultureInfo.InvariantCulture);
@@ -62,7 +63,7 @@ internal sealed class MaintenanceCommand : ClusterCommand
     private static TimeSpan ParseDuration(string text)
     {
         TimeSpan time = Durations.Parse(text);
-        if (time < TimeSpan.FromSeconds(1) || time > MaxTime)
+        if (time < TimeSpan.FromSeconds(1) || time > MaxDuration)
         {
             throw new UsageException("--for must be one second to one day");
         }

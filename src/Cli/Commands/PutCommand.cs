@@ -10,7 +10,7 @@ internal sealed class PutCommand : ClusterCommand
 {
     private const string BinaryType = "application/octet-stream";
     private const string TextType = "text/plain; charset=utf-8";
-    private const int MaxBytes = 64 * 1024 * 1024; // the upper limit of Limits:MaxValueBytes
+    private const int MaxValueBytes = 64 * 1024 * 1024; // the highest value of the server's Limits:MaxValueBytes
 
     private readonly Argument<string> _key = EntryOptions.Key();
     private readonly Argument<string?> _value = new("value")
@@ -105,9 +105,9 @@ internal sealed class PutCommand : ClusterCommand
             }
 
             buffer.Advance(count);
-            if (buffer.WrittenCount > MaxBytes)
+            if (buffer.WrittenCount > MaxValueBytes)
             {
-                throw new UsageException($"a value can have at most {MaxBytes} bytes");
+                throw new UsageException($"a value can have at most {MaxValueBytes} bytes");
             }
         }
     }

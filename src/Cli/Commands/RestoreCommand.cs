@@ -5,7 +5,8 @@ using Diststore.Cli.Operating;
 namespace Diststore.Cli.Commands;
 
 /// <summary>
-/// Replaces or deletes the data of the local node, which must be stopped. Runs <c>diststored</c> after a confirmation.
+/// Replaces or deletes the data of the local node, which must be stopped. After a confirmation, runs the server program
+/// <c>diststored</c>, which does the work.
 /// </summary>
 internal sealed class RestoreCommand : CliCommand
 {

@@ -5,8 +5,8 @@ using Diststore.Cli.Operating;
 namespace Diststore.Cli.Commands;
 
 /// <summary>
-/// Shows and replaces the voters, which keep the membership. Runs <c>diststored</c>, because only it has the cluster
-/// key.
+/// Shows and replaces the voters, which keep the cluster metadata. Runs the server program <c>diststored</c>, because
+/// only it has the cluster key, the secret with which nodes authenticate each other.
 /// </summary>
 internal sealed class VotersCommand : CliCommand
 {

@@ -79,6 +79,7 @@ internal sealed class WatchCommand : ClusterCommand
                     "the next changes are no longer available; starting over with the latest change of each key"
                 );
                 await Task.Delay(RestartDelay, cancellationToken);
+                // A watch without a resume token begins with the latest change of each key.
                 since = null;
             }
         }

@@ -2,7 +2,10 @@ using System.Text.Unicode;
 
 namespace Diststore.Cli.Invocation;
 
-/// <summary>Checks the raw arguments. .NET replaces invalid UTF-8, which could make two keys equal.</summary>
+/// <summary>
+/// Rejects arguments that are not valid UTF-8. .NET replaces invalid bytes with U+FFFD, so two different keys on the
+/// command line could become the same key.
+/// </summary>
 internal static class ArgumentBytes
 {
     private const char ReplacementCharacter = '\uFFFD';

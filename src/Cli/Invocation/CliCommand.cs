@@ -44,7 +44,9 @@ internal abstract class CliCommand : Command
     /// <summary>Runs the command and returns its exit code.</summary>
     protected abstract Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken);
 
-    /// <summary>Converts the exit code of a failure.</summary>
+    /// <summary>
+    /// Returns the exit code to use for a failure. A command with its own set of exit codes overrides this.
+    /// </summary>
     protected virtual int MapExitCode(int code) => code;
 
     private async Task<int> RunSafelyAsync(ParseResult parsed, CancellationToken cancellationToken)

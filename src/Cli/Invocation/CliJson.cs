@@ -7,7 +7,7 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Invocation;
 
-/// <summary>The JSON that commands print, and that they read from <c>diststored</c>.</summary>
+/// <summary>The JSON that commands print, and that they read from the server program <c>diststored</c>.</summary>
 [JsonSerializable(typeof(BackupOutput))]
 [JsonSerializable(typeof(CheckOutput))]
 [JsonSerializable(typeof(ClusterEvent))]
@@ -24,7 +24,8 @@ namespace Diststore.Cli.Invocation;
 [JsonSerializable(typeof(WriteOutput))]
 internal sealed partial class CliJson : JsonSerializerContext
 {
-    // An attribute cannot set the encoder. This one does not escape characters that are special only in HTML.
+    // Replaces the generated Default context, because the attribute for its options cannot set an encoder. This encoder
+    // leaves characters unescaped that are special only in HTML, so people can read the output.
     private static readonly CliJson Readable = new(
         new JsonSerializerOptions
         {
@@ -38,7 +39,7 @@ internal sealed partial class CliJson : JsonSerializerContext
     /// <summary>Returns a value as a line without its line feed.</summary>
     public static string Line<T>(T value) => JsonSerializer.Serialize(value, typeof(T), Readable);
 
-    /// <summary>Parses a line of <c>diststored</c>.</summary>
+    /// <summary>Parses a line that <c>diststored</c> has printed.</summary>
     /// <exception cref="JsonException">The line does not match the type.</exception>
     public static T Parse<T>(string line) =>
         (T)(JsonSerializer.Deserialize(line, typeof(T), Readable) ?? throw new JsonException());

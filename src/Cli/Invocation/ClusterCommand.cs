@@ -7,7 +7,7 @@ namespace Diststore.Cli.Invocation;
 /// <summary>A command that connects to a cluster.</summary>
 internal abstract class ClusterCommand : CliCommand
 {
-    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan RepeatInterval = TimeSpan.FromSeconds(1);
 
     private readonly SharedOptions _shared;
 
@@ -27,7 +27,10 @@ internal abstract class ClusterCommand : CliCommand
     /// <summary>Returns the addresses of the cluster.</summary>
     protected string[] AddressesOf(ParseResult parsed) => _shared.AddressesOf(parsed, Terminal);
 
-    /// <summary>Returns the timeout in seconds if <c>--timeout</c> is missing, or null for the default.</summary>
+    /// <summary>
+    /// Returns the command's own timeout for the case that <c>--timeout</c> is missing, or null to use that of
+    /// <see cref="SharedOptions"/>. A command with its own timeout prints no notice about retries.
+    /// </summary>
     protected virtual double? DefaultTimeoutSeconds(ParseResult parsed) => null;
 
     /// <summary>
@@ -35,7 +38,7 @@ internal abstract class ClusterCommand : CliCommand
     /// </summary>
     protected async Task RepeatAsync(Func<Task> show, CancellationToken cancellationToken)
     {
-        using var timer = new PeriodicTimer(Interval);
+        using var timer = new PeriodicTimer(RepeatInterval);
         try
         {
             do

@@ -22,14 +22,14 @@ internal static class EntryJson
     public static string Line(EntryInfo info) =>
         Line(json => Write(json, info, value: [], hasValue: false, withVersion: true));
 
-    /// <summary>Returns an object as a line.</summary>
-    public static string Line(Action<Utf8JsonWriter> write)
+    /// <summary>Returns one line with a JSON object, whose members <paramref name="writeMembers"/> writes.</summary>
+    public static string Line(Action<Utf8JsonWriter> writeMembers)
     {
         var buffer = new ArrayBufferWriter<byte>();
         using (Utf8JsonWriter json = Writer(buffer))
         {
             json.WriteStartObject();
-            write(json);
+            writeMembers(json);
             json.WriteEndObject();
         }
 
@@ -39,7 +39,10 @@ internal static class EntryJson
     /// <summary>Creates a writer for lines.</summary>
     public static Utf8JsonWriter Writer(IBufferWriter<byte> to) => new(to, Options);
 
-    /// <summary>Writes the members of an entry.</summary>
+    /// <summary>
+    /// Writes the members of an entry. If <paramref name="hasValue"/> is false, writes the value's size instead of the
+    /// value.
+    /// </summary>
     public static void Write(
         Utf8JsonWriter json,
         EntryInfo info,

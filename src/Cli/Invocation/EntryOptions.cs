@@ -17,7 +17,9 @@ internal static class EntryOptions
             HelpName = "VERSION",
         };
 
-    /// <summary>The time to live, parsed by <see cref="Durations"/>.</summary>
+    /// <summary>
+    /// The option <c>--ttl</c>, parsed by <see cref="Durations"/>. <paramref name="effect"/> begins its help text.
+    /// </summary>
     public static Option<string?> TimeToLive(string effect) =>
         new("--ttl") { Description = $"{effect}: seconds, or a number with s, m, h or d.", HelpName = "TIME" };
 }

@@ -3,7 +3,10 @@ using System.Text;
 
 namespace Diststore.Cli.Invocation;
 
-/// <summary>Escapes control characters, backslashes and invalid UTF-8, for <c>printf %b</c>.</summary>
+/// <summary>
+/// Escapes control characters, backslashes and invalid UTF-8, so that a key or value fits on one line. The shell's
+/// <c>printf %b</c> restores the original bytes.
+/// </summary>
 internal static class EscapedText
 {
     /// <summary>The maximum number of characters of a value in a table.</summary>

@@ -12,7 +12,7 @@ internal static class Failures
 {
     private const int BrokenPipe = 32; // EPIPE
 
-    /// <summary>Returns the exit code and the message, or null for a bug in this program.</summary>
+    /// <summary>Returns the exit code and the message, or null for an unexpected exception, which is a bug.</summary>
     public static CommandFailure? Of(Exception exception) =>
         exception switch
         {
@@ -41,11 +41,14 @@ internal static class Failures
             _ => null,
         };
 
-    /// <summary>Returns whether the reader of a pipe has closed it, like <c>head</c>.</summary>
+    /// <summary>Returns whether the reader of a pipe has closed it, as <c>head</c> does.</summary>
     public static bool IsBrokenPipe(IOException exception) =>
         exception.HResult == BrokenPipe && !OperatingSystem.IsWindows();
 
-    /// <summary>Returns a message in the style of this program, without parameter name and final period.</summary>
+    /// <summary>
+    /// Returns an exception's message in the style of this program: with a leading "The" in lower case, and without the
+    /// final period and the "(Parameter 'name')" that .NET appends.
+    /// </summary>
     public static string MessageOf(Exception exception)
     {
         string message = exception.Message.Split(" (Parameter '")[0].TrimEnd('.');

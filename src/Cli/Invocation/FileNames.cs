@@ -2,7 +2,10 @@ using Diststore.Cli.Transfer;
 
 namespace Diststore.Cli.Invocation;
 
-/// <summary>Interprets file names. Devices and pipes are opened, regular files are replaced.</summary>
+/// <summary>
+/// Interprets the file names on a command line. Output to a device or a pipe is written directly. Output to a regular
+/// file goes through an <see cref="AtomicFile"/>, which replaces the file when the output is complete.
+/// </summary>
 internal static class FileNames
 {
     /// <summary>The name of standard input or output.</summary>
@@ -10,23 +13,23 @@ internal static class FileNames
 
     private const int InputDescriptor = 0;
     private const int OutputDescriptor = 1;
-    private const int MaxLinks = 40; // as in Linux
+    private const int MaxLinks = 40; // the most symbolic links that Linux follows in one path
 
     /// <summary>Opens the input of a command.</summary>
     /// <param name="terminal">Provides standard input.</param>
     /// <param name="name">The file name, or null for standard input.</param>
-    /// <param name="what">The name of the content in a prompt, such as "the value".</param>
+    /// <param name="contentName">The name of the content in a prompt, such as "the value".</param>
     /// <param name="cancellationToken">Cancels the wait for the writer of a pipe.</param>
     public static async Task<Stream> OpenInputAsync(
         Terminal terminal,
         string? name,
-        string what,
+        string contentName,
         CancellationToken cancellationToken
     )
     {
         if (name is null || IsStandardStream(name, InputDescriptor))
         {
-            return terminal.OpenInput(what);
+            return terminal.OpenInput(contentName);
         }
 
         if (Directory.Exists(name))
@@ -75,7 +78,8 @@ internal static class FileNames
         FileStream stream = await OpenAsync(name, FileAccess.Write, cancellationToken);
         if (OperatingSystem.IsLinux() && FileType.IsRegular(stream))
         {
-            // A name such as /dev/fd/3 led to a file that is already open. Appending keeps other programs' output.
+            // The name stands for a descriptor, such as /dev/fd/3, behind which the shell has opened a regular file.
+            // Writing at its end keeps what other programs have written to it.
             stream.Seek(0, SeekOrigin.End);
         }
 
@@ -139,8 +143,8 @@ internal static class FileNames
         return path == $"/proc/self/fd/{descriptor}" || path == $"/dev/fd/{descriptor}";
     }
 
-    // True for a link that stands for an open file, such as the target of /dev/stdout. The text of such a link may not
-    // be a valid path.
+    // True for a link that stands for an open descriptor, such as /proc/self/fd/1, to which /dev/stdout leads. Such a
+    // link must not be followed, because its target can be a text like "pipe:[123]" instead of a path.
     private static bool IsDescriptorLink(string path) =>
         path.StartsWith("/proc/", StringComparison.Ordinal) || path.StartsWith("/dev/fd/", StringComparison.Ordinal);
 }

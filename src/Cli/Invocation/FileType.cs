@@ -6,8 +6,8 @@ namespace Diststore.Cli.Invocation;
 internal static partial class FileType
 {
     private const int CurrentDirectory = -100; // AT_FDCWD
-    private const int EmptyPath = 0x1000; // AT_EMPTY_PATH
-    private const int TypeField = 1; // STATX_TYPE
+    private const int EmptyPathFlag = 0x1000; // AT_EMPTY_PATH
+    private const int RequestFileType = 1; // STATX_TYPE
     private const int TypeMask = 0xF000; // S_IFMT
     private const int RegularType = 0x8000; // S_IFREG
 
@@ -17,19 +17,20 @@ internal static partial class FileType
 
     /// <summary>Returns whether a path leads to a regular file.</summary>
     /// <exception cref="IOException">The status cannot be read.</exception>
-    public static bool IsRegular(string path) => IsRegular(CurrentDirectory, path, flags: 0, path);
+    public static bool IsRegular(string path) => IsRegular(CurrentDirectory, path, flags: 0, nameInErrors: path);
 
     /// <summary>Returns whether an open file is regular, even if it was renamed or deleted.</summary>
     /// <exception cref="IOException">The status cannot be read.</exception>
     public static bool IsRegular(FileStream file) =>
-        IsRegular((int)file.SafeFileHandle.DangerousGetHandle(), "", EmptyPath, file.Name);
+        // With AT_EMPTY_PATH and an empty path, statx describes the descriptor itself.
+        IsRegular((int)file.SafeFileHandle.DangerousGetHandle(), path: "", EmptyPathFlag, file.Name);
 
-    private static bool IsRegular(int directory, string path, int flags, string name)
+    private static bool IsRegular(int directory, string path, int flags, string nameInErrors)
     {
         Span<byte> status = stackalloc byte[StatusBytes];
-        if (Statx(directory, path, flags, TypeField, status) != 0)
+        if (Statx(directory, path, flags, RequestFileType, status) != 0)
         {
-            throw new IOException($"{name}: {Marshal.GetLastPInvokeErrorMessage()}");
+            throw new IOException($"{nameInErrors}: {Marshal.GetLastPInvokeErrorMessage()}");
         }
 
         return (MemoryMarshal.Read<ushort>(status[ModeOffset..]) & TypeMask) == RegularType;

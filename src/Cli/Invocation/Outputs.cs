@@ -15,6 +15,7 @@ internal sealed record DoneOutput(string Done);
 
 internal sealed record DryRunOutput(long ToImport, long Expired);
 
+// Id is the resume token from before the export, for "diststore watch --since".
 internal sealed record ExportOutput(long Exported, string Id);
 
 internal sealed record ImportOutput(long Imported, long Expired);
@@ -34,6 +35,8 @@ internal sealed record ClusterOutput(
     IReadOnlyList<string> Warnings
 );
 
+// Applied and Last are log positions. Version is the server's release. Behind is the number of changes by which the
+// node lags behind the primary. Synced is the share of the keys that a learner has, from 0 to 1.
 internal sealed record NodeOutput(
     string Name,
     string Role,

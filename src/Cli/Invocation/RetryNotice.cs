@@ -5,14 +5,14 @@ namespace Diststore.Cli.Invocation;
 /// <summary>Reports once that a call is still being retried. Thread-safe.</summary>
 internal sealed class RetryNotice(Terminal terminal, string[] addresses)
 {
-    private static readonly TimeSpan Delay = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan MinElapsedForNotice = TimeSpan.FromSeconds(2);
 
     private bool _isReported;
 
     /// <summary>Reports the first retry of a call that has run for some time.</summary>
     public void OnRetry(RetryInfo retry)
     {
-        if (retry.Elapsed < Delay)
+        if (retry.Elapsed < MinElapsedForNotice)
         {
             return;
         }

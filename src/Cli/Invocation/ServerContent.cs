@@ -4,27 +4,27 @@ namespace Diststore.Cli.Invocation;
 internal static class ServerContent
 {
     /// <summary>Returns the number of bytes read, or 0 at the end.</summary>
-    /// <param name="from">The body.</param>
-    /// <param name="buffer">The target.</param>
-    /// <param name="error">The message for an incomplete body, without the reason.</param>
+    /// <param name="body">The body.</param>
+    /// <param name="buffer">Receives the bytes.</param>
+    /// <param name="errorMessage">The message for an incomplete body, without the reason.</param>
     /// <param name="cancellationToken">Cancels the read.</param>
     /// <exception cref="CommandFailedException">The body is incomplete.</exception>
     public static async Task<int> ReadAsync(
-        Stream from,
+        Stream body,
         byte[] buffer,
-        string error,
+        string errorMessage,
         CancellationToken cancellationToken
     )
     {
         try
         {
-            return await from.ReadAsync(buffer, cancellationToken);
+            return await body.ReadAsync(buffer, cancellationToken);
         }
         catch (IOException exception)
         {
             throw new CommandFailedException(
                 ExitCode.Unavailable,
-                $"{error}: {exception.Message.TrimEnd('.')}",
+                $"{errorMessage}: {exception.Message.TrimEnd('.')}",
                 exception
             );
         }

@@ -16,17 +16,20 @@ internal enum OutputKind
     Plain = 2,
 }
 
-/// <summary>The options of every command. All are strings, because other types slow down the start.</summary>
+/// <summary>
+/// The options of every command. All are declared as strings and parsed here, because options of other types slow down
+/// the start of the program.
+/// </summary>
 internal sealed class SharedOptions
 {
     private const string DefaultUrl = "http://127.0.0.1:8181";
     private const double DefaultTimeoutSeconds = 30;
     private const int MaxTokenFileBytes = 64 * 1024;
 
-    // A call has time to try this many addresses that do not respond.
+    // Each attempt gets the call's timeout divided by this number. So a call can try several addresses that are silent.
     private const int AttemptsPerTimeout = 3;
 
-    // A healthy node may wait a second for other nodes before it responds.
+    // An attempt gets at least this time, because a healthy node may wait a second for other nodes before it responds.
     private static readonly TimeSpan MinAttemptTimeout = TimeSpan.FromSeconds(2);
 
     private readonly Option<string[]> _urls = new("--url")
@@ -88,7 +91,10 @@ internal sealed class SharedOptions
         root.Options.Add(_timeout);
     }
 
-    /// <summary>Prints the daemon's report of an operation, as text or as the field <c>done</c>.</summary>
+    /// <summary>
+    /// Prints the text with which the server program <c>diststored</c> has reported an operation. In JSON output it is
+    /// the member <c>done</c>.
+    /// </summary>
     public Task PrintReportAsync(ParseResult parsed, Terminal terminal, string report) =>
         terminal.Text.WriteLineAsync(
             OutputOf(parsed, terminal) == OutputKind.Json ? CliJson.Line(new DoneOutput(report)) : report
@@ -117,7 +123,8 @@ internal sealed class SharedOptions
     /// <param name="parsed">The command line.</param>
     /// <param name="terminal">Provides the environment.</param>
     /// <param name="defaultTimeoutSeconds">
-    /// The default timeout of a command that reports failures itself. Such a command prints no notice about retries.
+    /// The timeout without <c>--timeout</c>, or null for the usual one. Only commands that report failures themselves,
+    /// such as <c>check</c>, set it. So a value also turns off the notice about retries.
     /// </param>
     /// <exception cref="UsageException">An address, the token file or a certificate is invalid.</exception>
     public DiststoreClient CreateClient(ParseResult parsed, Terminal terminal, double? defaultTimeoutSeconds = null)
@@ -135,8 +142,8 @@ internal sealed class SharedOptions
             options.Timeout = parsed.GetValue(_timeout) is { } given
                 ? Durations.Parse(given)
                 : TimeSpan.FromSeconds(defaultTimeoutSeconds ?? DefaultTimeoutSeconds);
-            TimeSpan share = options.Timeout / AttemptsPerTimeout;
-            options.AttemptTimeout = share > MinAttemptTimeout ? share : MinAttemptTimeout;
+            TimeSpan timePerAttempt = options.Timeout / AttemptsPerTimeout;
+            options.AttemptTimeout = timePerAttempt > MinAttemptTimeout ? timePerAttempt : MinAttemptTimeout;
             options.AddAddresses(addresses);
             return new DiststoreClient(options);
         }

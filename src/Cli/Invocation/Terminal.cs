@@ -12,7 +12,9 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     /// <summary>Standard input.</summary>
     public Stream Input { get; } = input;
 
-    /// <summary>Standard output as bytes. Flush <see cref="Text"/> before a write.</summary>
+    /// <summary>
+    /// Standard output as bytes. Flush <see cref="Text"/> before writing here, because it buffers for the same stream.
+    /// </summary>
     public Stream Output { get; } = output;
 
     /// <summary>Standard output as UTF-8 text.</summary>
@@ -62,12 +64,15 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     /// <summary>Writes a line to standard error.</summary>
     public void Report(string sentence) => Error.WriteLine($"diststore: {sentence.ReplaceLineEndings(" ")}");
 
-    /// <summary>Returns standard input. In a terminal, tells the user what to type first.</summary>
-    public Stream OpenInput(string what)
+    /// <summary>
+    /// Returns standard input. If that is a terminal, first prints a hint that names the expected content, such as "the
+    /// value".
+    /// </summary>
+    public Stream OpenInput(string contentName)
     {
         if (CanPrompt)
         {
-            Error.WriteLine($"Reading {what} from standard input. End it with Ctrl-D.");
+            Error.WriteLine($"Reading {contentName} from standard input. End it with Ctrl-D.");
         }
 
         return Input;
@@ -90,7 +95,7 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
         }
         catch (IOException)
         {
-            // The reader has closed the pipe, like head.
+            // The program that reads the output has closed the pipe, as "head" does.
         }
 
         Error.Dispose();
@@ -108,8 +113,9 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
         return variables;
     }
 
-    // Console's stream ignores a closed pipe, so a watch would never end. A pipe therefore gets a FileStream.
-    // A file keeps Console's stream, because a FileStream would overwrite what other processes append to it.
+    // Console's stream ignores writes to a closed pipe, so "diststore watch | head" would never end. A pipe therefore
+    // gets a FileStream, which throws. Output to a file keeps Console's stream: a FileStream tracks its own offset, and
+    // would overwrite what other processes append to the file.
     private static Stream StandardOutput()
     {
         if (OperatingSystem.IsWindows() || !Console.IsOutputRedirected)

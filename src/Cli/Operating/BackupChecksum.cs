@@ -13,9 +13,9 @@ internal sealed class BackupChecksum : IDisposable
     public void Append(ReadOnlySpan<byte> bytes)
     {
         _tail.AddRange(bytes);
-        int hashed = Math.Max(0, _tail.Count - SHA256.HashSizeInBytes);
-        _hash.AppendData(CollectionsMarshal.AsSpan(_tail)[..hashed]);
-        _tail.RemoveRange(0, hashed);
+        int bytesToHash = Math.Max(0, _tail.Count - SHA256.HashSizeInBytes);
+        _hash.AppendData(CollectionsMarshal.AsSpan(_tail)[..bytesToHash]);
+        _tail.RemoveRange(0, bytesToHash);
     }
 
     /// <summary>Returns whether the bytes are a complete backup.</summary>

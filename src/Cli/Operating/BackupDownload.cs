@@ -9,7 +9,7 @@ namespace Diststore.Cli.Operating;
 internal sealed class BackupDownload(DiststoreClient client, Action<long> progress)
 {
     private const int BufferBytes = 256 * 1024;
-    private const string Incomplete = "the backup is incomplete";
+    private const string IncompleteMessage = "the backup is incomplete";
 
     /// <summary>Writes the backup to a stream and returns its size.</summary>
     /// <exception cref="CommandFailedException">The backup is incomplete.</exception>
@@ -18,26 +18,26 @@ internal sealed class BackupDownload(DiststoreClient client, Action<long> progre
         await using Stream from = await client.Cluster.OpenBackupAsync(cancellationToken);
         using var checksum = new BackupChecksum();
         byte[] buffer = new byte[BufferBytes];
-        long bytes = 0;
+        long totalBytes = 0;
         while (true)
         {
-            int count = await ServerContent.ReadAsync(from, buffer, Incomplete, cancellationToken);
-            if (count == 0)
+            int bytesRead = await ServerContent.ReadAsync(from, buffer, IncompleteMessage, cancellationToken);
+            if (bytesRead == 0)
             {
                 break;
             }
 
-            checksum.Append(buffer.AsSpan(0, count));
-            await to.WriteAsync(buffer.AsMemory(0, count), cancellationToken);
-            bytes += count;
-            progress(bytes);
+            checksum.Append(buffer.AsSpan(0, bytesRead));
+            await to.WriteAsync(buffer.AsMemory(0, bytesRead), cancellationToken);
+            totalBytes += bytesRead;
+            progress(totalBytes);
         }
 
         if (!checksum.IsComplete())
         {
-            throw new CommandFailedException(ExitCode.Unavailable, $"{Incomplete}: its end is missing");
+            throw new CommandFailedException(ExitCode.Unavailable, $"{IncompleteMessage}: its end is missing");
         }
 
-        return bytes;
+        return totalBytes;
     }
 }

@@ -26,18 +26,22 @@ internal static partial class BackupFolder
     /// Deletes all but the newest backups, and the partial files that killed processes have left. A backup with a
     /// future date comes from a wrong clock, and is neither deleted nor counted.
     /// </summary>
-    /// <param name="file">The newest backup. It is never deleted.</param>
-    /// <param name="keep">The number of backups to keep.</param>
+    /// <param name="newestBackup">The path of the backup that was just written. It is never deleted.</param>
+    /// <param name="keepCount">The number of backups to keep.</param>
     /// <param name="now">The time.</param>
-    public static RotationResult Rotate(string file, int keep, DateTimeOffset now)
+    public static RotationResult Rotate(string newestBackup, int keepCount, DateTimeOffset now)
     {
-        string folder = Path.GetDirectoryName(file)!;
+        string folder = Path.GetDirectoryName(newestBackup)!;
         string[] backups = [.. Directory.EnumerateFiles(folder).Where(IsBackup)];
 
-        // The names sort by time.
+        // The names sort by time. So a backup is from the past if its path sorts no later than that of a backup that
+        // would begin now.
         string pathForNow = FileAt(folder, now);
         string[] past = [.. backups.Where(path => string.CompareOrdinal(path, pathForNow) <= 0)];
-        string[] old = [.. past.OrderDescending(StringComparer.Ordinal).Skip(keep).Where(path => path != file)];
+        string[] old =
+        [
+            .. past.OrderDescending(StringComparer.Ordinal).Skip(keepCount).Where(path => path != newestBackup),
+        ];
         string[] abandoned =
         [
             .. Directory

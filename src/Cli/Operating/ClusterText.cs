@@ -17,20 +17,23 @@ internal static class ClusterText
             var masters => $"{masters.Primary} is the primary and the only master",
         };
 
-    /// <summary>Writes a sentence or, as JSON, the new state of the cluster.</summary>
+    /// <summary>
+    /// Writes the result of a command that has changed the cluster: the sentence, or for JSON output the cluster's new
+    /// state. Returns the exit code for success.
+    /// </summary>
     public static async Task<int> PrintAsync(Terminal terminal, OutputKind output, string sentence, ClusterState state)
     {
         await terminal.Text.WriteLineAsync(output == OutputKind.Json ? Json(state) : sentence);
         return ExitCode.Success;
     }
 
-    /// <summary>Returns a heading and a table with aligned columns.</summary>
+    /// <summary>Returns a summary of the cluster, and a table of its nodes with aligned columns.</summary>
     public static string Table(ClusterState state)
     {
-        string[] headings = ["NODE", "ROLE", "STATE", "BEHIND", "KEYS", "LOG", "VERSION", "ADDRESS"];
-        string[][] rows = [headings, .. NodeRow.Of(state).Select(Cells)];
-        int[] widths = [.. headings.Select((_, column) => rows.Max(row => row[column].Length))];
-        return string.Join('\n', Heading(state).Concat(rows.Select(Align)));
+        string[] columnTitles = ["NODE", "ROLE", "STATE", "BEHIND", "KEYS", "LOG", "VERSION", "ADDRESS"];
+        string[][] rows = [columnTitles, .. NodeRow.Of(state).Select(Cells)];
+        int[] widths = [.. columnTitles.Select((_, column) => rows.Max(row => row[column].Length))];
+        return string.Join('\n', SummaryLines(state).Concat(rows.Select(Align)));
 
         string Align(string[] row) =>
             string.Join("  ", row.Select((cell, column) => cell.PadRight(widths[column]))).TrimEnd();
@@ -58,7 +61,7 @@ internal static class ClusterText
 
     private static string PlainLine(NodeRow row)
     {
-        long? keys = row.Node is { IsReachable: true } ? row.Node.Keys : null;
+        long? keyCount = row.Node is { IsReachable: true } ? row.Node.Keys : null;
         string missingSince = row.Missing?.Since is { } since ? EntryJson.Timestamp(since) : "";
         return string.Join(
             '\t',
@@ -66,7 +69,7 @@ internal static class ClusterText
             row.Role,
             row.State,
             PlainNumber(row.Behind),
-            PlainNumber(keys),
+            PlainNumber(keyCount),
             row.Last,
             row.Node?.Version,
             row.Node?.Url,
@@ -92,6 +95,7 @@ internal static class ClusterText
 
     private static string[] Cells(NodeRow row)
     {
+        // A node that does not answer has no key count and no version to show. Its URL is shown nevertheless.
         NodeState? node = row.Node is { IsReachable: true } ? row.Node : null;
         return
         [
@@ -106,7 +110,7 @@ internal static class ClusterText
         ];
     }
 
-    private static IEnumerable<string> Heading(ClusterState state)
+    private static IEnumerable<string> SummaryLines(ClusterState state)
     {
         string epoch = state.Masters is { } masters ? $", epoch {masters.Epoch}" : "";
         yield return state switch
@@ -115,10 +119,12 @@ internal static class ClusterText
             { Masters: null } => "There are no masters yet. The first request elects them.",
             _ => $"Writes are taken{epoch}.",
         };
-        string? reason = state.NoFailoverBecause;
-        if (state.Masters is not null && reason is not null && reason != state.WritesRefusedBecause)
+
+        // If the first line has given the same reason already, it is not repeated.
+        string? noFailoverReason = state.NoFailoverBecause;
+        if (state.Masters is not null && noFailoverReason is not null && noFailoverReason != state.WritesRefusedBecause)
         {
-            yield return $"No failover is possible: {reason}.";
+            yield return $"No failover is possible: {noFailoverReason}.";
         }
     }
 

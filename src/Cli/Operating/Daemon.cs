@@ -18,21 +18,22 @@ internal sealed record VerifiedBackup(string Cluster, long Entries, long Bytes, 
 /// <summary>Runs <c>diststored</c>, the only program that reads and writes stores.</summary>
 internal sealed class Daemon(Terminal terminal)
 {
-    private const string Name = "diststored";
-    private const string ProgramVariable = "DISTSTORED";
-    private const string PackagedSettings = "/etc/diststore/diststore.json";
+    private const string ProgramName = "diststored";
+    private const string ProgramPathVariable = "DISTSTORED"; // an environment variable
+    private const string PackagedSettingsFile = "/etc/diststore/diststore.json";
     private const int MaxOutputCharacters = 64 * 1024; // for each of its two output streams
 
     /// <summary>The option that names the settings file of the local node.</summary>
     public static Option<string?> CreateConfigOption() =>
         new("--config")
         {
-            Description = $"The settings of the local node. Default: {PackagedSettings}.",
+            Description = $"The settings of the local node. Default: {PackagedSettingsFile}.",
             HelpName = "FILE",
         };
 
     /// <summary>
-    /// Returns the arguments that name a settings file. The default is the package's file, if it exists.
+    /// Returns the arguments of <c>diststored</c> that name a settings file. The default is the file that the installed
+    /// package provides, if it exists.
     /// </summary>
     public static string[] SettingsArguments(string? config)
     {
@@ -41,7 +42,7 @@ internal sealed class Daemon(Terminal terminal)
             return ["--config", Path.GetFullPath(config)];
         }
 
-        return File.Exists(PackagedSettings) ? ["--config", Path.GetFullPath(PackagedSettings)] : [];
+        return File.Exists(PackagedSettingsFile) ? ["--config", Path.GetFullPath(PackagedSettingsFile)] : [];
     }
 
     /// <summary>Reads and verifies a whole backup.</summary>
@@ -50,8 +51,8 @@ internal sealed class Daemon(Terminal terminal)
     {
         if (FileNames.IsRegular(file))
         {
-            // Throws if the file is unreadable, which would otherwise be reported as damage. A pipe is not tested,
-            // because it can be opened only once.
+            // The file is opened only to throw if it is unreadable. Otherwise diststored would fail, and that would be
+            // reported as a damaged backup. A pipe is not tested, because it can be opened only once.
             using FileStream readable = File.OpenRead(file);
         }
 
@@ -67,14 +68,14 @@ internal sealed class Daemon(Terminal terminal)
         return ParseBackupContent(result.Output);
     }
 
-    /// <summary>Runs the program and returns its output.</summary>
-    /// <exception cref="CommandFailedException">It failed. The message is its last line.</exception>
+    /// <summary>Runs <c>diststored</c> and returns its standard output.</summary>
+    /// <exception cref="CommandFailedException">It failed. The message is its last line of errors.</exception>
     public async Task<string> RunAsync(IEnumerable<string> arguments, CancellationToken cancellationToken)
     {
         ProcessResult result = await RunProcessAsync(arguments, cancellationToken);
         if (result.ExitCode != 0)
         {
-            string message = LastLine(result.Error, $"{Name} exited with code {result.ExitCode}");
+            string message = LastLine(result.Error, $"{ProgramName} exited with code {result.ExitCode}");
             throw new CommandFailedException(ExitCode.Refused, message.TrimEnd('.'));
         }
 
@@ -102,8 +103,8 @@ internal sealed class Daemon(Terminal terminal)
             throw new CommandFailedException(ExitCode.File, $"cannot run {program}: {exception.Message}", exception);
         }
 
-        Task<string> output = ReadAsync(process.StandardOutput);
-        Task<string> error = ReadAsync(process.StandardError);
+        Task<string> output = ReadLimitedAsync(process.StandardOutput);
+        Task<string> error = ReadLimitedAsync(process.StandardError);
         try
         {
             await process.WaitForExitAsync(cancellationToken);
@@ -127,7 +128,7 @@ internal sealed class Daemon(Terminal terminal)
 
     private string FindProgram()
     {
-        if (terminal.GetVariable(ProgramVariable) is { } named)
+        if (terminal.GetVariable(ProgramPathVariable) is { } named)
         {
             return named;
         }
@@ -140,7 +141,7 @@ internal sealed class Daemon(Terminal terminal)
         ];
         foreach (string folder in folders)
         {
-            string program = Path.Combine(folder, Name);
+            string program = Path.Combine(folder, ProgramName);
             if (File.Exists(program))
             {
                 return program;
@@ -149,12 +150,12 @@ internal sealed class Daemon(Terminal terminal)
 
         throw new CommandFailedException(
             ExitCode.File,
-            $"{Name} is neither next to this program nor on the PATH; set {ProgramVariable} to its path"
+            $"{ProgramName} is neither next to this program nor on the PATH; set {ProgramPathVariable} to its path"
         );
     }
 
-    // Reads to the end. Otherwise the process would block on a full pipe.
-    private static async Task<string> ReadAsync(StreamReader from)
+    // Returns the first MaxOutputCharacters, but reads to the end. Otherwise the process would block on a full pipe.
+    private static async Task<string> ReadLimitedAsync(StreamReader from)
     {
         var output = new StringBuilder();
         char[] buffer = new char[4 * 1024];
@@ -186,7 +187,7 @@ internal sealed class Daemon(Terminal terminal)
         {
             throw new CommandFailedException(
                 ExitCode.File,
-                $"{Name} has another version: cannot read its output '{line}'",
+                $"{ProgramName} has another version: cannot read its output '{line}'",
                 exception
             );
         }

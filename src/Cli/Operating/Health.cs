@@ -17,8 +17,8 @@ internal enum HealthLevel
 
 /// <summary>The size that a healthy cluster has.</summary>
 /// <param name="Masters">The number of masters in sync.</param>
-/// <param name="Nodes">The number of live nodes. Ignored if there are names.</param>
-/// <param name="NodeNames">The names of the nodes, or none.</param>
+/// <param name="Nodes">The number of live nodes. Ignored if <c>NodeNames</c> is not empty.</param>
+/// <param name="NodeNames">The names of the nodes that must be live; empty if only their number matters.</param>
 internal sealed record ExpectedCluster(int Masters, int Nodes, string[] NodeNames);
 
 /// <summary>The health of a cluster.</summary>
@@ -34,7 +34,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     public static Health Of(ClusterState state, ExpectedCluster expected)
     {
         string[] errors = [.. FindErrors(state)];
-        string[] warnings = [.. FindWarnings(state, expected.Masters), .. FindLostNodes(state, expected)];
+        string[] warnings = [.. FindWarnings(state, expected.Masters), .. FindAbsentNodes(state, expected)];
         if (errors.Length > 0)
         {
             return new Health(HealthLevel.Critical, [.. errors, .. warnings]);
@@ -52,7 +52,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
 
     private static IEnumerable<string> FindErrors(ClusterState state)
     {
-        if (state.Masters is null && !IsNew(state))
+        if (state.Masters is null && !IsNewCluster(state))
         {
             yield return "there are no masters";
         }
@@ -63,12 +63,14 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
         }
     }
 
-    // No node knows of any masters.
-    private static bool IsNew(ClusterState state) => state.Nodes.All(static node => node.Epoch == 0);
+    // No node has ever seen a view. Such a cluster is healthy without masters, because its first request elects them.
+    private static bool IsNewCluster(ClusterState state) => state.Nodes.All(static node => node.Epoch == 0);
 
     private static IEnumerable<string> FindWarnings(ClusterState state, int expectedMasters)
     {
         bool lacksFailover = LacksExpectedFailover(state, expectedMasters);
+
+        // If writes are refused for the same reason, FindErrors has reported that reason already.
         if (lacksFailover && !AreWritesRefusedBecauseOf(state, state.NoFailoverBecause!))
         {
             yield return $"no failover is possible: {state.NoFailoverBecause}";
@@ -86,6 +88,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
                 yield return $"{learner} is still syncing";
             }
 
+            // The finding about the failover would already cover a master that is not in sync.
             if (!lacksFailover && masters.InSync.Count < expectedMasters)
             {
                 yield return masters.InSync.Count == 1
@@ -94,7 +97,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
             }
         }
 
-        foreach (NodeState unreachable in state.Nodes.Where(node => !node.IsReachable && !IsMissing(state, node.Name)))
+        foreach (NodeState unreachable in state.Nodes.Where(IsSilent))
         {
             yield return $"{unreachable.Name} does not answer";
         }
@@ -115,6 +118,9 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
         {
             yield return $"versions differ, {string.Join(", ", releases)}";
         }
+
+        // A missing master has a finding of its own.
+        bool IsSilent(NodeState node) => !node.IsReachable && !IsMissingMaster(state, node.Name);
     }
 
     private static bool LacksExpectedFailover(ClusterState state, int expectedMasters)
@@ -124,7 +130,8 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
             return false;
         }
 
-        // This matters even for a lone node, which has no failover: it could not restart without the registry.
+        // An unreachable registry is reported even if only one master, and so no failover, is expected. That master
+        // could not restart without the registry.
         if (!state.IsRegistryReachable)
         {
             return true;
@@ -136,22 +143,27 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     private static bool AreWritesRefusedBecauseOf(ClusterState state, string reason) =>
         state.WritesRefusedBecause?.Contains(reason, StringComparison.Ordinal) == true;
 
-    private static bool IsMissing(ClusterState state, string name) =>
+    private static bool IsMissingMaster(ClusterState state, string name) =>
         state.Masters?.Missing.Any(node => node.Name == name) == true;
 
+    // Each warning of the cluster begins with the name of the process that it is about.
     private static bool IsInWarnings(ClusterState state, string name) =>
         state.Warnings.Any(warning => warning.StartsWith($"{name}: ", StringComparison.Ordinal));
 
-    private static IEnumerable<string> FindLostNodes(ClusterState state, ExpectedCluster expected)
+    // Reports expected nodes that are not live, unless another finding names them already.
+    private static IEnumerable<string> FindAbsentNodes(ClusterState state, ExpectedCluster expected)
     {
-        string[] names = expected.NodeNames;
+        string[] expectedNames = expected.NodeNames;
         string[] live = [.. state.Nodes.Select(static node => node.Name)];
-        string[] lost = [.. names.Except(live).Where(name => !IsMissing(state, name) && !IsInWarnings(state, name))];
-        if (lost.Length > 0)
+        string[] absent =
+        [
+            .. expectedNames.Except(live).Where(name => !IsMissingMaster(state, name) && !IsInWarnings(state, name)),
+        ];
+        if (absent.Length > 0)
         {
-            yield return $"{string.Join(" and ", lost)} {(lost.Length == 1 ? "is" : "are")} not live";
+            yield return $"{string.Join(" and ", absent)} {(absent.Length == 1 ? "is" : "are")} not live";
         }
-        else if (names.Length == 0 && live.Length < expected.Nodes)
+        else if (expectedNames.Length == 0 && live.Length < expected.Nodes)
         {
             yield return $"{live.Length} of {expected.Nodes} nodes are live: {string.Join(", ", live)}";
         }

@@ -4,15 +4,21 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Operating;
 
-/// <summary>The state of a live node or of a missing master.</summary>
+/// <summary>
+/// One row of the cluster's status: the state of a live node or of a missing master. A node is <em>live</em> while it
+/// is in the membership, even if it does not answer. So a master can be both live and missing.
+/// </summary>
 /// <param name="Name">The name.</param>
-/// <param name="Role">The role in the current view, or <c>none</c> if only a reservation exists.</param>
+/// <param name="Role">
+/// The role in the current view, or <c>copies</c> for a node that is no master. It is <c>none</c> for a stopped master
+/// that the view names only in a restart reservation.
+/// </param>
 internal sealed record NodeRow(string Name, string Role)
 {
     /// <summary>The node's own report, or null if the node is not live.</summary>
     public NodeState? Node { get; private init; }
 
-    /// <summary>The missing master, if it is one.</summary>
+    /// <summary>The details if the node is a missing master; otherwise null.</summary>
     public MissingNode? Missing { get; private init; }
 
     /// <summary>The number of changes that the primary has applied and the node has not, or null if unknown.</summary>
@@ -21,7 +27,7 @@ internal sealed record NodeRow(string Name, string Role)
     /// <summary>The last position in the node's log, or null if unknown or if it has no log.</summary>
     public string? Last { get; private init; }
 
-    /// <summary>The synced part of the keys, 0 to 1. Only set for a learner.</summary>
+    /// <summary>The share of the primary's keys that a learner has, 0 to 1; null for other nodes.</summary>
     public double? Synced { get; private init; }
 
     /// <summary>The state: <c>up</c>, <c>syncing</c>, <c>silent</c>, <c>maintenance</c> or <c>missing</c>.</summary>
@@ -60,7 +66,8 @@ internal sealed record NodeRow(string Name, string Role)
 
     private static NodeRow ForLiveNode(NodeState node, NodeState? primary, MissingNode? missing)
     {
-        // Without a primary, the log of every node is shown, because an old one may hold the only data that is left.
+        // A node with the role "copies" is no master, so its log is at most a leftover from a time as a master. Without
+        // a primary, such a log is shown too, because it may hold the only data that is left.
         bool isLogRelevant = primary is null || node.Role != "copies";
         bool showsLog = node.IsReachable && isLogRelevant;
         return new NodeRow(node.Name, node.Role)
@@ -75,9 +82,9 @@ internal sealed record NodeRow(string Name, string Role)
 
     private static long? ChangesBehind(NodeState node, NodeState? primary)
     {
-        if (Sequence(primary?.Applied) is { } latest && Sequence(node.Applied) is { } own)
+        if (Sequence(primary?.Applied) is { } primarySequence && Sequence(node.Applied) is { } nodeSequence)
         {
-            return Math.Max(0, latest - own);
+            return Math.Max(0, primarySequence - nodeSequence);
         }
 
         return null;

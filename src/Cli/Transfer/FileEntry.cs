@@ -6,13 +6,21 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Transfer;
 
-/// <summary>A line of an export. Exports of the same data are equal.</summary>
+/// <summary>
+/// An entry as one line of JSON in an export file. The line omits the entry's version, so that exports of the same data
+/// are equal.
+/// </summary>
 internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, DateTimeOffset? ExpiresAt)
 {
-    // A value of 4 MiB takes up to 24 MiB if every byte is escaped.
+    // The longest line that an import accepts. JSON escapes a byte with up to six characters, so a value of 4 MiB takes
+    // up to 24 MiB.
     public const int MaxLineBytes = 64 * 1024 * 1024;
 
-    private static readonly JsonDocumentOptions Strict = new() { AllowDuplicateProperties = false, MaxDepth = 2 };
+    private static readonly JsonDocumentOptions StrictJsonOptions = new()
+    {
+        AllowDuplicateProperties = false,
+        MaxDepth = 2,
+    };
 
     /// <summary>Writes a line.</summary>
     public static void Write(Utf8JsonWriter json, IBufferWriter<byte> to, DiststoreEntry entry)
@@ -25,13 +33,16 @@ internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, 
         to.Write("\n"u8);
     }
 
-    /// <summary>Parses a line. Ignores the version and size that other commands print.</summary>
+    /// <summary>
+    /// Parses a line. Ignores the members "version" and "size", so that the JSON output of other commands can be
+    /// imported too.
+    /// </summary>
     /// <exception cref="UsageException">The line is not an entry. The message has the reason.</exception>
     public static FileEntry Parse(ReadOnlyMemory<byte> line)
     {
         try
         {
-            using JsonDocument json = JsonDocument.Parse(line, Strict);
+            using JsonDocument json = JsonDocument.Parse(line, StrictJsonOptions);
             return Read(json.RootElement);
         }
         catch (JsonException e)
@@ -52,6 +63,8 @@ internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, 
         string? contentType = null;
         byte[]? value = null;
         DateTimeOffset? expiresAt = null;
+
+        // The entry's value is in one of two JSON members: "text" as a string, or "value" in Base64.
         foreach (JsonProperty member in root.EnumerateObject())
         {
             switch (member.Name)

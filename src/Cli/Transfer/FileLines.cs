@@ -7,17 +7,19 @@ internal sealed class FileLines(Stream stream)
 {
     private const int InitialBufferBytes = 256 * 1024;
 
-    // Some Windows editors add it to UTF-8 files.
+    // Some Windows editors put these bytes at the start of a UTF-8 file.
     private static ReadOnlySpan<byte> ByteOrderMark => [0xEF, 0xBB, 0xBF];
 
     private byte[] _buffer = new byte[InitialBufferBytes];
-    private int _start;
-    private int _end;
+    private int _start; // the index in _buffer of the first byte that was not returned yet
+    private int _end; // the index in _buffer behind the last byte that was read from the stream
 
-    /// <summary>The number of lines so far.</summary>
+    /// <summary>The number of lines that were returned so far, and so the line number of the last one.</summary>
     public long Count { get; private set; }
 
-    /// <summary>Returns the next line, or null at the end. It is valid until the next call.</summary>
+    /// <summary>
+    /// Returns the next line without its line feed, or null at the end. The next call overwrites the returned memory.
+    /// </summary>
     /// <exception cref="UsageException">The line is too long.</exception>
     public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(CancellationToken cancellationToken)
     {
@@ -65,6 +67,7 @@ internal sealed class FileLines(Stream stream)
         return line;
     }
 
+    // Makes room behind _end: moves the bytes that were not returned yet to the start, and grows or shrinks the buffer.
     private void EnsureSpace()
     {
         if (_start == 0 && _end < _buffer.Length)

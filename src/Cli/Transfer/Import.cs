@@ -12,7 +12,7 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
     /// <summary>The number of stored entries.</summary>
     public long Count { get; private set; }
 
-    /// <summary>The number of expired entries.</summary>
+    /// <summary>The number of entries that were skipped, because they had expired.</summary>
     public long Expired { get; private set; }
 
     /// <summary>Parses a line. Returns null if it is empty.</summary>
@@ -41,11 +41,12 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
         await using var pipeline = new ImportPipeline(client, connections);
         try
         {
-            await ReadAsync(pipeline, progress, cancellationToken);
+            await AddLinesAsync(pipeline, progress, cancellationToken);
             await pipeline.FlushAsync(cancellationToken);
         }
         catch (UsageException)
         {
+            // A line is invalid. Store the lines before it, which may still be in the pipeline.
             await pipeline.FlushAsync(cancellationToken);
             throw;
         }
@@ -55,7 +56,11 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
         }
     }
 
-    private async Task ReadAsync(ImportPipeline pipeline, ProgressLine progress, CancellationToken cancellationToken)
+    private async Task AddLinesAsync(
+        ImportPipeline pipeline,
+        ProgressLine progress,
+        CancellationToken cancellationToken
+    )
     {
         while (await lines.ReadAsync(cancellationToken) is { } line)
         {

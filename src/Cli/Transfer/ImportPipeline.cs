@@ -16,30 +16,37 @@ internal sealed record ImportLine(long Number, FileEntry Entry)
 internal sealed class RefusedLineException(long line, DiststoreException cause)
     : Exception($"the server rejected line {line}: {cause.Detail ?? Failures.MessageOf(cause)}", cause);
 
-/// <summary>Stores entries in concurrent transactions. Not thread-safe.</summary>
-internal sealed class ImportPipeline(DiststoreClient client, int connections) : IAsyncDisposable
+/// <summary>
+/// Stores entries in concurrent transactions. It collects lines in a <em>batch</em>, and sends each batch as one
+/// transaction. An entry is <em>pending</em> from when it is added until its batch is known to be stored. Not
+/// thread-safe.
+/// </summary>
+internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBatches) : IAsyncDisposable
 {
     /// <summary>
-    /// The maximum size of a transaction with several entries. The primary's batches have the same limit.
+    /// The maximum size of a batch with several entries. The primary has the same limit for the writes that it
+    /// replicates together.
     /// </summary>
     public const int MaxBatchBytes = 1024 * 1024;
 
     /// <summary>The maximum size of all pending entries, unless a single one is larger.</summary>
     public const long MaxPendingBytes = 32 * 1024 * 1024;
 
-    // In Base64 a transaction must fit into a request of 8 MiB. Larger entries are stored with a put.
-    private const int MaxTransactionBytes = 5 * 1024 * 1024;
+    // A single entry above this size is stored with a put, and not with a transaction. A transaction sends values in
+    // Base64, which is a third longer, and must fit into a request of 8 MiB.
+    private const int PutThresholdBytes = 5 * 1024 * 1024;
 
     private readonly CancellationTokenSource _stop = new();
-    private readonly Queue<(Batch Batch, Task Stored)> _pending = new();
+    private readonly Queue<(Batch Batch, Task Stored)> _sentBatches = new(); // the oldest first
 
     // The keys of pending entries. A second line with such a key waits, so that it is stored after the first.
     private readonly HashSet<string> _pendingKeys = new(StringComparer.Ordinal);
     private Batch _nextBatch = new();
     private long _pendingBytes;
 
-    // Reduced if the cluster has a lower limit. Shared by concurrent transactions.
-    private long _maxBatchBytes = MaxBatchBytes;
+    // The size at which a batch is full. It is reduced if the cluster refuses a batch as too large. Interlocked,
+    // because the concurrent transactions set it.
+    private long _learnedBatchLimitBytes = MaxBatchBytes;
 
     /// <summary>The number of stored entries.</summary>
     public long Count { get; private set; }
@@ -53,10 +60,10 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
     {
         bool isFull =
             _nextBatch.Lines.Count == DiststoreTransaction.MaxOperations
-            || _nextBatch.Bytes + line.Bytes > Interlocked.Read(ref _maxBatchBytes);
+            || _nextBatch.Bytes + line.Bytes > Interlocked.Read(ref _learnedBatchLimitBytes);
         if (isFull && _nextBatch.Lines.Count > 0)
         {
-            await SendAsync(cancellationToken);
+            await SendNextBatchAsync(cancellationToken);
         }
 
         if (_pendingKeys.Contains(line.Entry.Key))
@@ -66,9 +73,9 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
 
         _pendingKeys.Add(line.Entry.Key);
 
-        while (_pending.Count > 0 && _pendingBytes + line.Bytes > MaxPendingBytes)
+        while (_sentBatches.Count > 0 && _pendingBytes + line.Bytes > MaxPendingBytes)
         {
-            await AwaitOldestAsync(cancellationToken);
+            await CompleteOldestBatchAsync(cancellationToken);
         }
 
         _nextBatch.Lines.Add(line);
@@ -82,12 +89,12 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
     {
         if (_nextBatch.Lines.Count > 0)
         {
-            await SendAsync(cancellationToken);
+            await SendNextBatchAsync(cancellationToken);
         }
 
-        while (_pending.Count > 0)
+        while (_sentBatches.Count > 0)
         {
-            await AwaitOldestAsync(cancellationToken);
+            await CompleteOldestBatchAsync(cancellationToken);
         }
     }
 
@@ -95,7 +102,7 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
     public async ValueTask DisposeAsync()
     {
         await _stop.CancelAsync();
-        foreach ((_, Task stored) in _pending)
+        foreach ((_, Task stored) in _sentBatches)
         {
             // The first failure was reported already.
             await stored.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -104,24 +111,26 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
         _stop.Dispose();
     }
 
-    private async Task SendAsync(CancellationToken cancellationToken)
+    private async Task SendNextBatchAsync(CancellationToken cancellationToken)
     {
-        while (_pending.Count >= connections)
+        while (_sentBatches.Count >= maxConcurrentBatches)
         {
-            await AwaitOldestAsync(cancellationToken);
+            await CompleteOldestBatchAsync(cancellationToken);
         }
 
         Batch batch = _nextBatch;
         _nextBatch = new Batch();
-        // Encodes Base64 on another thread than the one that reads.
-        _pending.Enqueue((batch, Task.Run(() => StoreAsync(batch.Lines), CancellationToken.None)));
+
+        // Task.Run moves the Base64 encoding of the values off the thread that reads the file.
+        _sentBatches.Enqueue((batch, Task.Run(() => StoreAsync(batch.Lines), CancellationToken.None)));
     }
 
-    private async Task AwaitOldestAsync(CancellationToken cancellationToken)
+    // Waits until the oldest sent batch is stored, and counts its entries as stored and no longer pending.
+    private async Task CompleteOldestBatchAsync(CancellationToken cancellationToken)
     {
-        (Batch batch, Task stored) = _pending.Peek();
+        (Batch batch, Task stored) = _sentBatches.Peek();
         await stored.WaitAsync(cancellationToken);
-        _pending.Dequeue();
+        _sentBatches.Dequeue();
         Count += batch.Lines.Count;
         _pendingBytes -= batch.Bytes;
         foreach (ImportLine line in batch.Lines)
@@ -134,7 +143,7 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
     {
         try
         {
-            if (lines.Count == 1 && lines[0].Bytes > MaxTransactionBytes)
+            if (lines.Count == 1 && lines[0].Bytes > PutThresholdBytes)
             {
                 await PutAsync(lines[0].Entry);
             }
@@ -152,10 +161,11 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
 
             if (e.Problem == DiststoreProblem.TooLarge)
             {
-                Interlocked.Exchange(ref _maxBatchBytes, lines.Sum(static line => line.Bytes) / 2);
+                Interlocked.Exchange(ref _learnedBatchLimitBytes, lines.Sum(static line => line.Bytes) / 2);
             }
 
-            // The batch is too large, or one entry is invalid. Split it to find out.
+            // The batch is too large, or one of its entries is invalid. Store its halves separately, until they are
+            // small enough or the invalid line stands alone.
             await StoreAsync(lines[..(lines.Count / 2)]);
             await StoreAsync(lines[(lines.Count / 2)..]);
         }

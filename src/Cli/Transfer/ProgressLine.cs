@@ -11,7 +11,7 @@ internal sealed class ProgressLine(Terminal terminal) : IDisposable
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
 
     private long _shownAt = Stopwatch.GetTimestamp();
-    private int _width;
+    private int _shownLength;
 
     private bool IsDue => terminal.IsErrorTerminal && Stopwatch.GetElapsedTime(_shownAt) >= Interval;
 
@@ -36,7 +36,7 @@ internal sealed class ProgressLine(Terminal terminal) : IDisposable
     /// <inheritdoc/>
     public void Dispose()
     {
-        if (_width > 0)
+        if (_shownLength > 0)
         {
             Show("");
         }
@@ -44,8 +44,9 @@ internal sealed class ProgressLine(Terminal terminal) : IDisposable
 
     private void Show(string text)
     {
-        terminal.Error.Write($"{text.PadRight(_width)}\r");
-        _width = text.Length;
+        // The padding overwrites the rest of the previous text. "\r" returns the cursor to the start of the line.
+        terminal.Error.Write($"{text.PadRight(_shownLength)}\r");
+        _shownLength = text.Length;
         _shownAt = Stopwatch.GetTimestamp();
     }
 }

@@ -7,16 +7,20 @@ namespace Diststore.Client;
 
 internal sealed record ProblemResponse(string? Type = null, string? Detail = null, int[]? Failed = null);
 
+// Next is the key after which the count continues, or null on the last page.
 internal sealed record CountResponse(long Count, long Bytes, string? Next = null);
 
+// More is true if keys with the prefix may remain, so that the request must be repeated.
 internal sealed record DeleteResponse(long Deleted, bool More = false);
 
 internal sealed record EventsResponse(ClusterEvent[] Events);
 
+// Id is the resume token for a watch. Next is the key after which the next page begins, or null on the last page.
 internal sealed record ListResponse(EntryBody[] Keys, string Id, string? Next = null);
 
 internal sealed record ReadRequest(string[] Keys);
 
+// An entry is null if its key does not exist. Next is the index of the first key that did not fit, or null.
 internal sealed record ReadResponse(EntryBody?[] Entries, long? Next = null);
 
 internal sealed record TransactionRequest(List<ConditionBody> Conditions, List<OperationBody> Operations);
@@ -49,7 +53,10 @@ internal sealed record ResultBody(
     [property: JsonNumberHandling(JsonNumberHandling.AllowReadingFromString)] long? Number = null
 );
 
-/// <summary>An entry in a response, or a line of a watch. Only a watch sends Id, Deleted and Gone.</summary>
+/// <summary>
+/// An entry in a response, or a line of a watch. Only a watch sends <c>Id</c> (the resume token), <c>Deleted</c> and
+/// <c>Gone</c> (the next changes are no longer available).
+/// </summary>
 internal sealed record EntryBody(
     string? Key = null,
     string? Version = null,

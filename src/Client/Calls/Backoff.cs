@@ -9,18 +9,22 @@ internal sealed class Backoff(TimeSpan first, TimeSpan max, Func<double> random)
     /// <summary>The resolution of timers. They treat a shorter delay as zero.</summary>
     public static readonly TimeSpan Min = TimeSpan.FromMilliseconds(1);
 
-    /// <summary>Returns the next delay. A <c>Retry-After</c> counts only after all addresses were tried.</summary>
-    public TimeSpan GetDelay(int attempt, int addresses, TimeSpan? retryAfter)
+    /// <summary>
+    /// Returns the delay after the failure of attempt number <paramref name="attempt"/>, counted from 1. A server's
+    /// <c>Retry-After</c> applies only after each full round over the addresses, because until then the next attempt
+    /// goes to another server.
+    /// </summary>
+    public TimeSpan GetDelay(int attempt, int addressCount, TimeSpan? retryAfter)
     {
         double doubledTicks = first.Ticks * Math.Pow(2, Math.Min(attempt - 1, MaxDoublings));
-        double jitter = 0.5 + (random() / 2);
+        double jitter = 0.5 + (random() / 2); // a factor from 0.5 to 1
         TimeSpan delay = TimeSpan.FromTicks((long)(Math.Min(doubledTicks, max.Ticks) * jitter));
         if (delay < Min)
         {
             delay = Min;
         }
 
-        bool triedAllAddresses = attempt % addresses == 0;
+        bool triedAllAddresses = attempt % addressCount == 0;
         if (triedAllAddresses && retryAfter is { } requested && requested > delay)
         {
             return requested < max ? requested : max;

@@ -9,10 +9,10 @@ internal enum RetryCondition
     /// <summary>Always, with the same idempotency key. The cluster applies it once.</summary>
     WithKey = 1,
 
-    /// <summary>Only if the server did not apply it.</summary>
+    /// <summary>Only if the request was not sent, or the server has responded that it applied nothing.</summary>
     IfNothingDone = 2,
 
-    /// <summary>Only if it was not sent.</summary>
+    /// <summary>Only if the request was not sent.</summary>
     IfNotSent = 3,
 }
 
@@ -37,8 +37,8 @@ internal sealed record Call(string Operation, HttpMethod Method, string Target, 
     public string? IdempotencyKey { get; init; }
 
     /// <summary>
-    /// Indicates that the cluster may forget the idempotency key after the call's timeout. The caller does not learn
-    /// the key, and therefore cannot repeat the call later.
+    /// Indicates that the cluster may forget the idempotency key after the call's timeout. That is safe if the client
+    /// generated it and does not reveal it, because the caller then cannot repeat the call later.
     /// </summary>
     public bool HasShortLivedKey { get; init; }
 
@@ -50,6 +50,7 @@ internal sealed record Call(string Operation, HttpMethod Method, string Target, 
     public Call WithCondition(WriteCondition? condition) =>
         condition is null ? this : WithHeader(condition.Header, condition.Value);
 
+    /// <summary>Adds a header to this call, unless the value is null. Returns this same call, not a copy.</summary>
     public Call WithHeader(string name, string? value)
     {
         if (value is not null)

@@ -1,14 +1,17 @@
 namespace Diststore.Client;
 
-/// <summary>Keeps one bearer token for all attempts of a call, because idempotency keys are scoped to it.</summary>
+/// <summary>
+/// Keeps one bearer token for all attempts of a call. The cluster recognizes an idempotency key only together with the
+/// same bearer token, so a retry with a new token could apply the write again.
+/// </summary>
 internal sealed class CallBearerToken
 {
     private string? _token;
-    private bool _isKnown;
+    private bool _isFetched;
 
     public async ValueTask<string?> GetAsync(DiststoreClientOptions options, CancellationToken cancellationToken)
     {
-        if (!_isKnown)
+        if (!_isFetched)
         {
             if (options.TokenProvider is { } provider)
             {
@@ -19,7 +22,7 @@ internal sealed class CallBearerToken
                 _token = options.Token;
             }
 
-            _isKnown = true;
+            _isFetched = true;
         }
 
         return _token;

@@ -9,15 +9,17 @@ internal sealed class CallPosition(RecentPosition recent)
     private const string Header = "Idempotency-Position";
 
     // Null if the client has no recent position. The primary then refuses the attempt, and responds with a position.
-    private string? _value = recent.Value;
+    private string? _position = recent.Value;
 
-    // True if an earlier attempt may have been applied.
-    private bool _isRepeat;
+    // True if an earlier attempt may have been applied, or may still be. The position must then stay the same. With a
+    // newer one, the primary could not tell that the record of that attempt has expired, and would apply the write
+    // again.
+    private bool _mayBeApplied;
 
     public void AddTo(HttpRequestMessage request)
     {
-        request.Headers.TryAddWithoutValidation(Header, _value ?? "none");
-        if (_isRepeat)
+        request.Headers.TryAddWithoutValidation(Header, _position ?? "none");
+        if (_mayBeApplied)
         {
             request.Headers.TryAddWithoutValidation("Idempotency-Repeat", "true");
         }
@@ -26,13 +28,14 @@ internal sealed class CallPosition(RecentPosition recent)
     /// <summary>Records that the outcome of an attempt is unknown.</summary>
     public void OnUnknownOutcome()
     {
-        // An attempt without a position cannot have been applied.
-        _isRepeat = _value is not null;
+        // The primary refuses every attempt with the position "none", so such an attempt cannot have been applied.
+        _mayBeApplied = _position is not null;
     }
 
     /// <summary>
-    /// Records the position in a response. Returns true if the write can be sent again with that position. This
-    /// requires that the primary has refused the old one as outdated, and has refused all earlier attempts.
+    /// Passes the position in a response to <see cref="RecentPosition"/>, for later writes. If the primary has refused
+    /// this attempt as outdated and no earlier attempt can have been applied, this write also adopts that position. The
+    /// method then returns true, and the write can be sent again.
     /// </summary>
     public bool TryRenew(ServerResponse response, Problem? problem)
     {
@@ -42,12 +45,12 @@ internal sealed class CallPosition(RecentPosition recent)
         }
 
         recent.Update(position);
-        if (problem?.Code != DiststoreProblem.OutdatedPosition || _isRepeat)
+        if (problem?.Code != DiststoreProblem.OutdatedPosition || _mayBeApplied)
         {
             return false;
         }
 
-        _value = position;
+        _position = position;
         return true;
     }
 }
@@ -55,8 +58,9 @@ internal sealed class CallPosition(RecentPosition recent)
 /// <summary>Keeps the position in the last response to a write of this client. Thread-safe.</summary>
 internal sealed class RecentPosition(TimeProvider time)
 {
-    // The cluster keeps an idempotency record 15 s longer than a call may take. A position that is older than that
-    // margin could become outdated during the call.
+    // The primary refuses a position as outdated once idempotency records that were written after it have expired. It
+    // keeps a record at least 15 s longer than a call may take. So a position stays valid for a whole call if it is
+    // less than 15 s old when the call begins. This limit is 10 s, to stay safely below those 15 s.
     private static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(10);
 
     private volatile Received? _last;

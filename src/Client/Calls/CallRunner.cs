@@ -9,7 +9,8 @@ namespace Diststore.Client;
 // This is a class, because a struct would make the runtime compile the generic async methods for each result type.
 internal sealed class ParsedResponse<T>
 {
-    // There is no implicit conversion from T, because it could turn "no result" into the valid result null.
+    // Null can be a valid result, such as "the key does not exist". So there is no implicit conversion from T: a parser
+    // that returned null to mean "no result" would then report that valid result.
     public ParsedResponse(T value)
     {
         IsResult = true;
@@ -44,7 +45,7 @@ internal sealed partial class CallRunner : IDisposable
     private readonly Backoff _backoff;
     private readonly ClientInstruments _instruments;
     private readonly ILogger _logger;
-    private readonly RecentPosition _position;
+    private readonly RecentPosition _recentPosition;
     private volatile bool _isDisposed;
 
     public CallRunner(
@@ -60,7 +61,7 @@ internal sealed partial class CallRunner : IDisposable
         _backoff = new Backoff(options.FirstRetryDelay, options.MaxRetryDelay, options.RandomSource);
         _instruments = instruments;
         _logger = logger;
-        _position = new RecentPosition(options.TimeProvider);
+        _recentPosition = new RecentPosition(options.TimeProvider);
     }
 
     public TimeProvider Time => _options.TimeProvider;
@@ -85,32 +86,34 @@ internal sealed partial class CallRunner : IDisposable
     {
         TimeSpan timeout = call.Timeout ?? _options.Timeout;
         DiststoreClientOptions.CheckTimeout(timeout);
-        call = WithPosition(call);
+        call = WithIdempotencyPosition(call);
         ClientInstruments.Operation operation = _instruments.Start(call.Operation);
         var state = new RetryState(call, timeout, _endpoints.Next());
         try
         {
             var clock = new CallClock(Time, includesSleep: call.HasShortLivedKey);
-            var token = new CallBearerToken();
+            var bearerToken = new CallBearerToken();
             state.AttemptTimeout = GetAttemptTimeout(call, timeout);
             while (true)
             {
-                int address = state.NextAddress;
-                TimeSpan limit = state.BeginAttempt();
-                TimeSpan bodyTime = state.Remaining - limit;
-                Attempt<T> attempt = await TryAsync(call, token, address, limit, parse, cancellationToken, bodyTime)
+                int addressIndex = state.NextAddress;
+                TimeSpan timeLimit = state.BeginAttempt();
+                // The attempt's limit is only for the start of the response. Its body may use the rest of the call's
+                // time.
+                TimeSpan extraTimeForBody = state.Remaining - timeLimit;
+                Attempt<T> attempt = await TryAsync(call, bearerToken, addressIndex, timeLimit, parse, cancellationToken, extraTimeForBody)
                     .ConfigureAwait(false);
                 if (attempt.Failure is not { } failure)
                 {
-                    _endpoints.Succeeded(address);
-                    operation.Ended(_endpoints[address], attempt.Status, errorType: null);
+                    _endpoints.Succeeded(addressIndex);
+                    operation.Ended(_endpoints[addressIndex], attempt.Status, errorType: null);
                     return attempt.Result.Value;
                 }
 
-                state.RecordFailure(failure, _endpoints[address]);
-                if (IsTransient(failure.Kind))
+                state.RecordFailure(failure, _endpoints[addressIndex]);
+                if (MaySucceedAtAnotherAddress(failure.Kind))
                 {
-                    state.NextAddress = _endpoints.MoveOn(address);
+                    state.NextAddress = _endpoints.MoveOn(addressIndex);
                 }
 
                 TimeSpan delay = _backoff.GetDelay(state.Attempts, _endpoints.Count, failure.RetryAfter);
@@ -122,21 +125,23 @@ internal sealed partial class CallRunner : IDisposable
                 operation.Retried(failure);
                 long elapsedMs = (long)clock.Elapsed.TotalMilliseconds;
                 long delayMs = (long)delay.TotalMilliseconds;
-                LogRetry(call.Operation, delayMs, state.Attempts, _endpoints[address], elapsedMs, failure.Text);
+                LogRetry(call.Operation, delayMs, state.Attempts, _endpoints[addressIndex], elapsedMs, failure.Text);
                 _options.OnRetry?.Invoke(new RetryInfo { Elapsed = clock.Elapsed, Reason = failure.Text });
 
-                // With WaitAsync, a canceled call ends on the thread that cancels it. Task.Delay would use another one.
+                // The cancellation token goes to WaitAsync and not to Task.Delay. A canceled call then ends on the
+                // thread that cancels it, whereas Task.Delay would continue on another thread.
                 await Task.Delay(delay, Time, CancellationToken.None)
                     .WaitAsync(cancellationToken)
                     .ConfigureAwait(false);
                 state.Remaining = timeout - clock.Elapsed;
                 if (failure.IsTimeout)
                 {
-                    // The request may be slow at every address.
+                    // The request may be slow at every address, so the next attempt gets more time.
                     state.AttemptTimeout *= 2;
                 }
 
-                // A shorter attempt would time out at once, and the outcome of a write would be unknown.
+                // With less time than a timer can measure, another attempt would time out at once. That would only make
+                // the outcome of a write unknown.
                 if (state.Remaining < Backoff.Min)
                 {
                     throw Fail(call, state, operation);
@@ -161,31 +166,32 @@ internal sealed partial class CallRunner : IDisposable
     ) => RunAsync(call, (response, problem, _) => ValueTask.FromResult(parse(response, problem)), cancellationToken);
 
     /// <summary>
-    /// Sends a call once, to one address. Once the response has begun, <c>bodyTime</c> is added to the limit.
+    /// Makes one attempt of a call, at one address. The response must begin within <paramref name="timeLimit"/>. Once
+    /// it has begun, the deadline is extended by <paramref name="extraTimeForBody"/>.
     /// </summary>
     public async Task<Attempt<T>> TryAsync<T>(
         Call call,
-        CallBearerToken token,
-        int address,
-        TimeSpan limit,
+        CallBearerToken bearerToken,
+        int addressIndex,
+        TimeSpan timeLimit,
         Func<ServerResponse, Problem?, CancellationToken, ValueTask<ParsedResponse<T>>> parse,
         CancellationToken cancellationToken,
-        TimeSpan bodyTime = default
+        TimeSpan extraTimeForBody = default
     )
     {
         ObjectDisposedException.ThrowIf(_isDisposed, typeof(DiststoreClient));
         cancellationToken.ThrowIfCancellationRequested();
         long began = Time.GetTimestamp();
-        using var deadline = new CancellationTokenSource(limit, Time);
+        using var deadline = new CancellationTokenSource(timeLimit, Time);
         using var linked = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
         bool isSent = false;
         SendTrackingContent? body = null;
-        bool hasRenewedPosition = false;
+        bool wasResent = false;
         try
         {
             while (true)
             {
-                using HttpRequestMessage request = await CreateRequestAsync(call, token, address, linked.Token)
+                using HttpRequestMessage request = await CreateRequestAsync(call, bearerToken, addressIndex, linked.Token)
                     .ConfigureAwait(false);
                 isSent = true;
                 body = request.Content as SendTrackingContent;
@@ -199,17 +205,18 @@ internal sealed partial class CallRunner : IDisposable
                         problem = await response.ReadProblemAsync(linked.Token).ConfigureAwait(false);
                     }
 
-                    // A write whose position was outdated is sent once more, within the same attempt.
-                    bool isRenewed = call.Position?.TryRenew(response, problem) == true;
-                    if (isRenewed && !hasRenewedPosition)
+                    // If the primary refused a write because its Idempotency-Position was missing or outdated, the
+                    // response has a new position. The write is then sent once more with it, within this attempt.
+                    bool canResendWithNewPosition = call.Position?.TryRenew(response, problem) == true;
+                    if (canResendWithNewPosition && !wasResent)
                     {
-                        hasRenewedPosition = true;
+                        wasResent = true;
                         continue;
                     }
 
-                    if (bodyTime > TimeSpan.Zero)
+                    if (extraTimeForBody > TimeSpan.Zero)
                     {
-                        TimeSpan remaining = limit + bodyTime - Time.GetElapsedTime(began);
+                        TimeSpan remaining = timeLimit + extraTimeForBody - Time.GetElapsedTime(began);
                         if (remaining > TimeSpan.Zero)
                         {
                             deadline.CancelAfter(remaining);
@@ -247,19 +254,21 @@ internal sealed partial class CallRunner : IDisposable
         _http.Dispose();
     }
 
-    // Indicates whether another address may succeed.
-    private static bool IsTransient(FailureKind kind) =>
+    // The other kinds of failure would be the same at every address.
+    private static bool MaySucceedAtAnotherAddress(FailureKind kind) =>
         kind is FailureKind.NotSent or FailureKind.NothingDone or FailureKind.Unknown;
 
-    private Call WithPosition(Call call)
+    private Call WithIdempotencyPosition(Call call)
     {
-        // A single-use body cannot be sent again with a new position. The server then sets the position.
+        // Only a write with an idempotency key needs a position (see CallPosition). If the primary refuses the
+        // position, the write must be sent again, which is impossible with a single-use body. So such a write is sent
+        // without a position, and the server chooses one.
         if (call.IdempotencyKey is null || call.HasSingleUseBody)
         {
             return call;
         }
 
-        var position = new CallPosition(_position);
+        var position = new CallPosition(_recentPosition);
         return call with { Position = position };
     }
 
@@ -271,7 +280,7 @@ internal sealed partial class CallRunner : IDisposable
             return timeout;
         }
 
-        // Leaves time for a second address.
+        // The first attempt gets at most half of the call's time, so that there is time for a second address.
         if (_endpoints.Count > 1 && timeout / 2 < _options.AttemptTimeout)
         {
             return timeout / 2;
@@ -311,7 +320,8 @@ internal sealed partial class CallRunner : IDisposable
         string message = $"The operation '{call.Operation}' failed after {count}, at {address}: {failure.Text}";
         DiststoreException exception = failure.Kind switch
         {
-            // The primary evaluated the write, so no earlier attempt was applied.
+            // If an earlier attempt had been applied, the primary would have returned its outcome instead of evaluating
+            // this one. So the outcome is known, even if mayBeApplied is true.
             FailureKind.RejectedByPrimary => new DiststoreRequestException(message, failure.Cause),
             _ when mayBeApplied => new DiststoreOutcomeUnknownException(
                 $"{message.TrimEnd('.')}. One of the attempts may have been applied, or may still be.",
@@ -338,8 +348,8 @@ internal sealed partial class CallRunner : IDisposable
     )]
     private async ValueTask<HttpRequestMessage> CreateRequestAsync(
         Call call,
-        CallBearerToken token,
-        int address,
+        CallBearerToken bearerToken,
+        int addressIndex,
         CancellationToken cancellationToken
     )
     {
@@ -351,7 +361,7 @@ internal sealed partial class CallRunner : IDisposable
             content = new ByteArrayContent([]);
         }
 
-        var request = new HttpRequestMessage(call.Method, _endpoints.Resolve(address, call.Target))
+        var request = new HttpRequestMessage(call.Method, _endpoints.Resolve(addressIndex, call.Target))
         {
             Version = HttpVersion.Version11,
             VersionPolicy = HttpVersionPolicy.RequestVersionOrHigher,
@@ -369,12 +379,13 @@ internal sealed partial class CallRunner : IDisposable
             request.Headers.TryAddWithoutValidation(name, value);
         }
 
-        if (call.IdempotencyKey is { } key)
+        if (call.IdempotencyKey is { } idempotencyKey)
         {
-            request.Headers.TryAddWithoutValidation("Idempotency-Key", IdempotencyKeys.Quote(key));
+            request.Headers.TryAddWithoutValidation("Idempotency-Key", IdempotencyKeys.Quote(idempotencyKey));
         }
 
         call.Position?.AddTo(request);
+        // Tells the cluster that no retry follows after the call's timeout, so it can forget the idempotency key early.
         if (call.HasShortLivedKey)
         {
             double seconds = Math.Ceiling((call.Timeout ?? _options.Timeout).TotalSeconds);
@@ -384,9 +395,9 @@ internal sealed partial class CallRunner : IDisposable
             );
         }
 
-        if (await token.GetAsync(_options, cancellationToken).ConfigureAwait(false) is { } bearer)
+        if (await bearerToken.GetAsync(_options, cancellationToken).ConfigureAwait(false) is { } tokenText)
         {
-            request.Headers.TryAddWithoutValidation("Authorization", $"Bearer {bearer}");
+            request.Headers.TryAddWithoutValidation("Authorization", $"Bearer {tokenText}");
         }
 
         return request;

@@ -9,7 +9,8 @@ internal sealed class ClientInstruments : IDisposable
     public const string Name = "Diststore.Client";
     private const string SystemName = "diststore";
 
-    // False if the application sets MetricsSupport to false. Short-lived programs then start faster.
+    // False if the application's project sets the MSBuild property MetricsSupport to false. The client then creates no
+    // meter, so a short-lived program starts faster.
     private static readonly bool AreMetricsSupported =
         !AppContext.TryGetSwitch("System.Diagnostics.Metrics.Meter.IsSupported", out bool isSupported) || isSupported;
 
@@ -31,7 +32,7 @@ internal sealed class ClientInstruments : IDisposable
 
         _meter = meters?.Create(Name) ?? new Meter(Name);
 
-        // The conventions also define the buckets.
+        // The name and the bucket boundaries are those of the OpenTelemetry conventions.
         _duration = _meter.CreateHistogram(
             "db.client.operation.duration",
             "s",

@@ -4,29 +4,30 @@ namespace Diststore.Client;
 internal sealed class EndpointSelector
 {
     /// <summary>
-    /// The time after which a preferred first address that failed is tried again, with a single call.
+    /// With <see cref="AddressOrder.AsListed"/>, the first address is preferred. After it has failed, one call tries it
+    /// again each time that this delay has passed.
     /// </summary>
     public static readonly TimeSpan ReturnDelay = TimeSpan.FromSeconds(10);
 
     private readonly Uri[] _addresses;
-    private readonly bool _prefersFirst;
+    private readonly bool _prefersFirstAddress;
     private readonly TimeProvider _time;
 
-    private int _current;
-    private long _firstFailedAt; // timestamp of the last failure or retry of the first address
+    private int _currentIndex;
+    private long _firstAddressFailedAt; // timestamp of its last failure, or of the last call that retried it
 
     public EndpointSelector(DiststoreClientOptions options)
     {
         _addresses = [.. options.Addresses];
         _time = options.TimeProvider;
-        _prefersFirst = options.AddressOrder == AddressOrder.AsListed;
-        _current = _prefersFirst ? 0 : (int)(options.RandomSource() * _addresses.Length) % _addresses.Length;
+        _prefersFirstAddress = options.AddressOrder == AddressOrder.AsListed;
+        _currentIndex = _prefersFirstAddress ? 0 : (int)(options.RandomSource() * _addresses.Length) % _addresses.Length;
     }
 
     public int Count => _addresses.Length;
 
     /// <summary>The index of the address that works, as far as known.</summary>
-    public int Current => Volatile.Read(ref _current);
+    public int Current => Volatile.Read(ref _currentIndex);
 
     public Uri this[int index] => _addresses[index];
 
@@ -34,43 +35,43 @@ internal sealed class EndpointSelector
     public int Next()
     {
         int current = Current;
-        long failedAt = Volatile.Read(ref _firstFailedAt);
-        bool shouldRetryFirst = _prefersFirst && current != 0 && _time.GetElapsedTime(failedAt) >= ReturnDelay;
+        long failedAt = Volatile.Read(ref _firstAddressFailedAt);
+        bool shouldRetryFirst = _prefersFirstAddress && current != 0 && _time.GetElapsedTime(failedAt) >= ReturnDelay;
         if (!shouldRetryFirst)
         {
             return current;
         }
 
         // Only the call that updates the timestamp tries the first address. The others continue with the current one.
-        long previous = Interlocked.CompareExchange(ref _firstFailedAt, _time.GetTimestamp(), failedAt);
+        long previous = Interlocked.CompareExchange(ref _firstAddressFailedAt, _time.GetTimestamp(), failedAt);
         return previous == failedAt ? 0 : current;
     }
 
-    /// <summary>Reports that an address responded.</summary>
+    /// <summary>Reports that an address responded. If it is the preferred first one, all calls return to it.</summary>
     public void Succeeded(int index)
     {
-        if (_prefersFirst && index == 0 && Current != 0)
+        if (_prefersFirstAddress && index == 0 && Current != 0)
         {
-            Volatile.Write(ref _current, 0);
+            Volatile.Write(ref _currentIndex, 0);
         }
     }
 
     /// <summary>Reports that an address failed, and returns the index of the one to try now.</summary>
-    public int MoveOn(int failed)
+    public int MoveOn(int failedIndex)
     {
-        if (failed == 0)
+        if (failedIndex == 0)
         {
-            Volatile.Write(ref _firstFailedAt, _time.GetTimestamp());
+            Volatile.Write(ref _firstAddressFailedAt, _time.GetTimestamp());
         }
 
-        int next = (failed + 1) % _addresses.Length;
+        int next = (failedIndex + 1) % _addresses.Length;
 
         // If another call has already moved on, this call uses the address that the other one chose.
-        int current = Interlocked.CompareExchange(ref _current, next, failed);
-        return current == failed ? next : current;
+        int current = Interlocked.CompareExchange(ref _currentIndex, next, failedIndex);
+        return current == failedIndex ? next : current;
     }
 
-    /// <summary>Returns the URI of a target at an address, without normalization.</summary>
+    /// <summary>Appends a target (a path and query) to the address with this index, without normalizing it.</summary>
     public Uri Resolve(int index, string target) =>
         new(_addresses[index].GetLeftPart(UriPartial.Path).TrimEnd('/') + target, RawTarget);
 

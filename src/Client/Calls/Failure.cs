@@ -18,7 +18,10 @@ internal enum FailureKind
     /// <summary>The server rejected the request before it looked at the data. A retry would fail too.</summary>
     NotEvaluated = 3,
 
-    /// <summary>The primary evaluated the request and rejected it. No earlier attempt was applied.</summary>
+    /// <summary>
+    /// The primary evaluated the request and rejected it. So no earlier attempt was applied either: the primary would
+    /// have found its idempotency record, and returned that outcome.
+    /// </summary>
     RejectedByPrimary = 4,
 
     /// <summary>The response is larger than the client accepts.</summary>
@@ -33,10 +36,12 @@ internal sealed record Failure(FailureKind Kind, string Text)
 {
     private const string TimeoutText = "The response timed out.";
 
+    /// <summary>The problem code of the response (<see cref="DiststoreProblem"/>), or null.</summary>
     public string? Problem { get; init; }
 
     public string? Detail { get; init; }
 
+    /// <summary>The HTTP status, or null if the attempt ended with an exception.</summary>
     public int? Status { get; init; }
 
     public Exception? Cause { get; init; }
@@ -50,7 +55,9 @@ internal sealed record Failure(FailureKind Kind, string Text)
     public bool MayBeApplied =>
         Kind is FailureKind.Unknown or FailureKind.InvalidResponse or FailureKind.ResponseTooLarge;
 
-    /// <summary>A value of low cardinality for the <c>error.type</c> tag.</summary>
+    /// <summary>
+    /// The <c>error.type</c> tag of metrics and activities. It has few distinct values, unlike the text.
+    /// </summary>
     public string ErrorType
     {
         get
@@ -69,7 +76,7 @@ internal sealed record Failure(FailureKind Kind, string Text)
         }
     }
 
-    /// <summary>Classifies a response that is not a result of the call.</summary>
+    /// <summary>Classifies a response that the call's parser did not accept as a result.</summary>
     public static Failure Of(ServerResponse response, Problem? problem)
     {
         FailureKind kind = problem?.Code switch
@@ -81,12 +88,14 @@ internal sealed record Failure(FailureKind Kind, string Text)
             or DiststoreProblem.NoSuchKey
             or DiststoreProblem.Conflict
             or DiststoreProblem.OverQuota => FailureKind.RejectedByPrimary,
-            // Includes key-reused. If the caller's stream changed between attempts, an earlier one may be applied.
+            // Any other problem code. That includes IdempotencyKeyReused, which is no proof that earlier attempts
+            // failed: if the caller's stream changed between two attempts, the first one may have been applied.
             not null => FailureKind.NotEvaluated,
-            // A response without a problem comes from a proxy, or answers HEAD.
-            // A node sends Retry-After only if it has applied nothing.
+            // A response without a problem code comes from a proxy, or answers a HEAD request and so has no body. A
+            // node sends Retry-After only if it has applied nothing.
             null when response.Status >= 500 && response.IsFromNode && response.RetryAfter is not null =>
                 FailureKind.NothingDone,
+            // A server error, or a success status that the call did not accept as its result.
             null when response.Status is >= 500 or < 300 => FailureKind.Unknown,
             null => FailureKind.NotEvaluated,
         };

@@ -8,10 +8,13 @@ internal static class IdempotencyKeys
     private const int MaxCharacters = 255;
     private const int RandomBytes = 16;
 
-    /// <summary>Returns the caller's key or a new random one, or null if the write is to have none.</summary>
+    /// <summary>
+    /// Returns the idempotency key that the caller has chosen, or a new random one. Returns null if the options turn
+    /// retries off.
+    /// </summary>
     public static string? Of(WriteCallOptions? options)
     {
-        if (options?.IdempotencyKey is not { } key)
+        if (options?.IdempotencyKey is not { } idempotencyKey)
         {
             bool isRetryable = options?.IsRetryable ?? true;
             return isRetryable ? Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(RandomBytes)) : null;
@@ -25,7 +28,7 @@ internal static class IdempotencyKeys
             );
         }
 
-        if (key.Length is 0 or > MaxCharacters || key.AsSpan().ContainsAnyExceptInRange(' ', '~'))
+        if (idempotencyKey.Length is 0 or > MaxCharacters || idempotencyKey.AsSpan().ContainsAnyExceptInRange(' ', '~'))
         {
             throw new ArgumentException(
                 $"The idempotency key must be 1 to {MaxCharacters} printable ASCII characters.",
@@ -33,13 +36,13 @@ internal static class IdempotencyKeys
             );
         }
 
-        return key;
+        return idempotencyKey;
     }
 
-    /// <summary>Formats the key as a string of RFC 9651, section 4.1.6.</summary>
-    public static string Quote(string key)
+    /// <summary>Puts an idempotency key in quotes for its header, as a string of RFC 9651, section 4.1.6.</summary>
+    public static string Quote(string idempotencyKey)
     {
-        string escaped = key.Replace("\\", "\\\\", StringComparison.Ordinal)
+        string escaped = idempotencyKey.Replace("\\", "\\\\", StringComparison.Ordinal)
             .Replace("\"", "\\\"", StringComparison.Ordinal);
         return $"\"{escaped}\"";
     }

@@ -42,7 +42,7 @@ internal static class Keys
     public static string ToSegment(string key)
     {
         Check(key);
-        // Proxies would resolve a dot segment. No other segment has a special meaning.
+        // Proxies would resolve the segments "." and "..", as in a file path. So their dots are encoded.
         return key is "." or ".." ? key.Replace(".", "%2E", StringComparison.Ordinal) : Escape(key);
     }
 
@@ -68,7 +68,7 @@ internal static class Keys
 
     private static char HexDigit(int value) => "0123456789ABCDEF"[value];
 
-    private static int CountBytes(string text, string name)
+    private static int CountBytes(string text, string parameterName)
     {
         try
         {
@@ -76,15 +76,15 @@ internal static class Keys
         }
         catch (EncoderFallbackException e)
         {
-            throw new ArgumentException("The text contains an unpaired surrogate.", name, e);
+            throw new ArgumentException("The text contains an unpaired surrogate.", parameterName, e);
         }
     }
 
-    private static void CheckNoNul(string text, string name)
+    private static void CheckNoNul(string text, string parameterName)
     {
         if (text.Contains('\0', StringComparison.Ordinal))
         {
-            throw new ArgumentException("The text must not contain NUL.", name);
+            throw new ArgumentException("The text must not contain NUL.", parameterName);
         }
     }
 }

@@ -3,11 +3,12 @@ namespace Diststore.Client;
 /// <summary>The state of one call across its attempts. Not thread-safe.</summary>
 internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddress)
 {
-    private TimeSpan _lastLimit;
+    private TimeSpan _lastAttemptTimeLimit;
     private FailureAtAddress? _lastFailure;
 
-    // The latest failure that names a reason. A timeout names none.
-    private FailureAtAddress? _bestReason;
+    // The latest failure that tells why the call fails. A timeout does not, and a failure to connect does not replace a
+    // server's response.
+    private FailureAtAddress? _mostInformativeFailure;
 
     /// <summary>The number of attempts that have begun.</summary>
     public int Attempts { get; private set; }
@@ -28,12 +29,13 @@ internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddress)
     public TimeSpan BeginAttempt()
     {
         Attempts++;
-        _lastLimit = Remaining < AttemptTimeout ? Remaining : AttemptTimeout;
-        return _lastLimit;
+        _lastAttemptTimeLimit = Remaining < AttemptTimeout ? Remaining : AttemptTimeout;
+        return _lastAttemptTimeLimit;
     }
 
     public void RecordFailure(Failure failure, Uri address)
     {
+        // RetryCondition.Always marks a read, which applies nothing.
         if (call.RetryCondition != RetryCondition.Always && failure.MayBeApplied)
         {
             MayBeApplied = true;
@@ -41,9 +43,9 @@ internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddress)
         }
 
         _lastFailure = new FailureAtAddress(failure, address);
-        if (!failure.IsTimeout && !HasBetterReasonThan(failure))
+        if (!failure.IsTimeout && !HasMoreInformativeFailureThan(failure))
         {
-            _bestReason = _lastFailure;
+            _mostInformativeFailure = _lastFailure;
         }
     }
 
@@ -52,19 +54,20 @@ internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddress)
     {
         FailureAtAddress last = _lastFailure ?? throw new InvalidOperationException("No attempt has failed.");
 
-        // If an attempt got only the remaining time, its timeout says little about the server.
-        bool wasCutShort = last.Failure.IsTimeout && _lastLimit < AttemptTimeout;
-        if (wasCutShort || HasBetterReasonThan(last.Failure))
+        // The last attempt may have had less than its usual time, because the call's time was nearly over. Its timeout
+        // then says little about the server.
+        bool wasCutShort = last.Failure.IsTimeout && _lastAttemptTimeLimit < AttemptTimeout;
+        if (wasCutShort || HasMoreInformativeFailureThan(last.Failure))
         {
-            return _bestReason ?? last;
+            return _mostInformativeFailure ?? last;
         }
 
         return last;
     }
 
     // The response of one server explains more than the failure to reach another one.
-    private bool HasBetterReasonThan(Failure failure) =>
-        failure.Kind == FailureKind.NotSent && _bestReason?.Failure.Status is not null;
+    private bool HasMoreInformativeFailureThan(Failure failure) =>
+        failure.Kind == FailureKind.NotSent && _mostInformativeFailure?.Failure.Status is not null;
 }
 
 /// <summary>The failure of an attempt, and the address that the attempt used.</summary>

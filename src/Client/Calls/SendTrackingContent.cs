@@ -2,7 +2,10 @@ using System.Net;
 
 namespace Diststore.Client;
 
-/// <summary>Records whether sending has begun. Before that, the server cannot have applied the request.</summary>
+/// <summary>
+/// Wraps a request's body, and records whether the client has begun to send it. Before that, the server cannot have
+/// applied the request.
+/// </summary>
 internal sealed class SendTrackingContent : HttpContent
 {
     private readonly HttpContent _body;

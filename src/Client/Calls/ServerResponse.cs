@@ -7,7 +7,7 @@ using System.Text.Json.Serialization.Metadata;
 namespace Diststore.Client;
 
 /// <summary>A problem response (RFC 9457).</summary>
-/// <param name="Code">The last part of the problem type.</param>
+/// <param name="Code">The problem's type without its prefix: one of <see cref="DiststoreProblem"/>.</param>
 /// <param name="Detail">The description.</param>
 /// <param name="Failed">The indexes of the failed conditions of a transaction.</param>
 internal sealed record Problem(string Code, string? Detail, int[] Failed)
@@ -83,7 +83,10 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
     public async ValueTask<T> ReadJsonAsync<T>(JsonTypeInfo<T> type, CancellationToken cancellationToken) =>
         ApiJson.Parse(await ReadAsync(cancellationToken).ConfigureAwait(false), type);
 
-    /// <summary>Reads the problem from the body or, on plain routes, from a header, or returns null.</summary>
+    /// <summary>
+    /// Reads the problem of an error response, or returns null if it has none. Most routes send it as JSON. The plain
+    /// routes, such as <c>/get</c>, send the code in a header and the description as text.
+    /// </summary>
     public async ValueTask<Problem?> ReadProblemAsync(CancellationToken cancellationToken)
     {
         string? code = Header("Diststore-Problem");
@@ -110,7 +113,7 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
         return stream;
     }
 
-    /// <summary>Disposes the response unless its body was opened.</summary>
+    /// <summary>Disposes the response, unless <see cref="OpenAsync"/> has passed that duty to its caller.</summary>
     public void Release()
     {
         if (!_isBodyOpened)
@@ -132,17 +135,18 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
         return new Problem(type[Problem.Namespace.Length..], problem.Detail, problem.Failed ?? []);
     }
 
-    // Returns the body, or null if it has more than max bytes.
-    private async ValueTask<byte[]?> ReadUpToAsync(int max, CancellationToken cancellationToken)
+    // Returns the body, or null if it is larger than limitBytes.
+    private async ValueTask<byte[]?> ReadUpToAsync(int limitBytes, CancellationToken cancellationToken)
     {
-        if (Length > max)
+        if (Length > limitBytes)
         {
             return null;
         }
 
         Stream stream = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
         await using var _ = stream.ConfigureAwait(false);
-        // One extra byte, to see the end of the stream without another buffer.
+        // One byte more than the announced length. Otherwise the complete body would fill the buffer, and the loop
+        // would enlarge it only to see the end of the stream.
         byte[] body = new byte[Length is { } length ? length + 1 : InitialBufferBytes];
         int filled = 0;
         while (true)
@@ -154,14 +158,14 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
                 return body.AsSpan(0, filled).ToArray();
             }
 
-            if (filled > max)
+            if (filled > limitBytes)
             {
                 return null;
             }
 
             if (filled == body.Length)
             {
-                Array.Resize(ref body, (int)Math.Min(2L * body.Length, max + 1L));
+                Array.Resize(ref body, (int)Math.Min(2L * body.Length, limitBytes + 1L));
             }
         }
     }

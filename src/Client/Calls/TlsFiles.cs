@@ -24,19 +24,19 @@ internal static class TlsFiles
             tls.CertificateChainPolicy = policy;
         }
 
-        if (options.CertificateFile is { } certificate)
+        if (options.CertificateFile is { } certificateFile)
         {
-            X509Certificate2Collection chain = ReadCertificates(nameof(options.CertificateFile), certificate);
+            X509Certificate2Collection chain = ReadCertificates(nameof(options.CertificateFile), certificateFile);
             chain.RemoveAt(0); // the client's own certificate; the rest are intermediate CAs
             tls.ClientCertificateContext = SslStreamCertificateContext.Create(
-                ReadCertificateWithKey(certificate, options.KeyFile ?? certificate),
+                ReadCertificateWithKey(certificateFile, options.KeyFile ?? certificateFile),
                 chain,
                 offline: true
             );
         }
     }
 
-    private static X509Certificate2Collection ReadCertificates(string option, string path)
+    private static X509Certificate2Collection ReadCertificates(string optionName, string path)
     {
         var certificates = new X509Certificate2Collection();
         try
@@ -45,27 +45,27 @@ internal static class TlsFiles
         }
         catch (CryptographicException exception)
         {
-            throw new ArgumentException($"{option} names {path}, which has a damaged certificate.", exception);
+            throw new ArgumentException($"{optionName} names {path}, which has a damaged certificate.", exception);
         }
 
         if (certificates.Count == 0)
         {
-            throw new ArgumentException($"{option} names {path}, which has no certificate in PEM format.");
+            throw new ArgumentException($"{optionName} names {path}, which has no certificate in PEM format.");
         }
 
         return certificates;
     }
 
-    private static X509Certificate2 ReadCertificateWithKey(string certificate, string key)
+    private static X509Certificate2 ReadCertificateWithKey(string certificateFile, string keyFile)
     {
         try
         {
-            return X509Certificate2.CreateFromPemFile(certificate, key);
+            return X509Certificate2.CreateFromPemFile(certificateFile, keyFile);
         }
         catch (CryptographicException exception)
         {
             throw new ArgumentException(
-                $"{key} has no key without a passphrase that fits the certificate in {certificate}.",
+                $"{keyFile} has no key without a passphrase that fits the certificate in {certificateFile}.",
                 exception
             );
         }

@@ -40,7 +40,7 @@ public sealed class ClusterOperations
     /// <summary>Moves the role of a master to another node.</summary>
     /// <param name="node">The master's name, or null for the node that responds.</param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
-    /// <exception cref="DiststoreRequestException">It is not a master, or no node can take its role.</exception>
+    /// <exception cref="DiststoreRequestException">The node is not a master, or none can take its role.</exception>
     public Task<ClusterState> StepDownAsync(string? node = null, CancellationToken cancellationToken = default)
     {
         string query = node is null ? "" : $"?node={Keys.Escape(node)}";
@@ -51,7 +51,7 @@ public sealed class ClusterOperations
     /// <param name="node">The master's name.</param>
     /// <param name="duration">Up to one day, in whole seconds. Zero ends the reservation.</param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
-    /// <exception cref="DiststoreRequestException">It is not a master in sync.</exception>
+    /// <exception cref="DiststoreRequestException">The node is not a master in sync.</exception>
     public Task<ClusterState> SetMaintenanceAsync(
         string node,
         TimeSpan duration,
@@ -79,10 +79,10 @@ public sealed class ClusterOperations
     )
     {
         ArgumentException.ThrowIfNullOrEmpty(node);
-        string accepts = acceptDataLoss ? "&accept-data-loss=yes" : "";
+        string acceptQuery = acceptDataLoss ? "&accept-data-loss=yes" : "";
         return ChangeAsync(
             "force_election",
-            $"{Path}/force-election?node={Keys.Escape(node)}{accepts}",
+            $"{Path}/force-election?node={Keys.Escape(node)}{acceptQuery}",
             cancellationToken
         );
     }
@@ -99,7 +99,7 @@ public sealed class ClusterOperations
         async ValueTask<ParsedResponse<Stream>> ParseAsync(
             ServerResponse response,
             Problem? problem,
-            CancellationToken token
+            CancellationToken attemptCancellation
         )
         {
             if (response.Status != 200)
@@ -107,7 +107,7 @@ public sealed class ClusterOperations
                 return ParsedResponse<Stream>.None;
             }
 
-            Stream body = await response.OpenAsync(token).ConfigureAwait(false);
+            Stream body = await response.OpenAsync(attemptCancellation).ConfigureAwait(false);
             return new(new TimedStream(body, _readTimeout, _runner.Time));
         }
     }
@@ -132,7 +132,7 @@ public sealed class ClusterOperations
     private static async ValueTask<ParsedResponse<ClusterEvent[]>> ParseEventsAsync(
         ServerResponse response,
         Problem? problem,
-        CancellationToken token
+        CancellationToken attemptCancellation
     )
     {
         if (response.Status != 200)
@@ -140,7 +140,7 @@ public sealed class ClusterOperations
             return ParsedResponse<ClusterEvent[]>.None;
         }
 
-        EventsResponse body = await response.ReadJsonAsync(ApiJson.Default.EventsResponse, token).ConfigureAwait(false);
+        EventsResponse body = await response.ReadJsonAsync(ApiJson.Default.EventsResponse, attemptCancellation).ConfigureAwait(false);
         ApiJson.CheckNoNulls(body.Events);
         return new(body.Events);
     }
@@ -148,7 +148,7 @@ public sealed class ClusterOperations
     private static async ValueTask<ParsedResponse<ClusterState>> ParseStateAsync(
         ServerResponse response,
         Problem? problem,
-        CancellationToken token
+        CancellationToken attemptCancellation
     )
     {
         if (response.Status != 200)
@@ -156,7 +156,7 @@ public sealed class ClusterOperations
             return ParsedResponse<ClusterState>.None;
         }
 
-        ClusterState state = await response.ReadJsonAsync(ApiJson.Default.ClusterState, token).ConfigureAwait(false);
+        ClusterState state = await response.ReadJsonAsync(ApiJson.Default.ClusterState, attemptCancellation).ConfigureAwait(false);
         ApiJson.CheckNoNulls(state.Nodes);
         ApiJson.CheckNoNulls(state.Masters?.Missing ?? []);
         return new(state);

@@ -23,6 +23,7 @@ public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState
     /// <summary>The problems that operators should act on, such as a certificate that expires soon.</summary>
     public IReadOnlyList<string> Warnings
     {
+        // The deserializer sets null if the response lacks this member. The same holds for the other lists.
         get => field ?? [];
         init;
     }
@@ -31,7 +32,7 @@ public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState
 /// <summary>The state of the masters.</summary>
 public sealed record MastersState
 {
-    /// <summary>Always 0.</summary>
+    /// <summary>A member of the API's response that is always 0. It carries no information.</summary>
     public required long Number { get; init; }
 
     /// <summary>The epoch of the view of the masters. It grows with each view.</summary>
@@ -57,7 +58,7 @@ public sealed record MastersState
     [JsonPropertyName("writable")]
     public bool IsWritable { get; init; }
 
-    /// <summary>The masters in sync that are missing.</summary>
+    /// <summary>The masters that are absent, and whose return the cluster waits for.</summary>
     public IReadOnlyList<MissingNode> Missing
     {
         get => field ?? [];
@@ -81,10 +82,12 @@ public sealed record NodeState
     /// <summary>The name.</summary>
     public required string Name { get; init; }
 
-    /// <summary><c>primary</c>, <c>secondary</c>, <c>learner</c> or <c>copies</c>.</summary>
+    /// <summary>
+    /// <c>primary</c>, <c>secondary</c>, <c>learner</c>, or <c>copies</c> for a node that is not a master.
+    /// </summary>
     public required string Role { get; init; }
 
-    /// <summary>Indicates whether the node responded to this request.</summary>
+    /// <summary>Indicates whether the node answered when this state was collected.</summary>
     [JsonPropertyName("reachable")]
     public bool IsReachable { get; init; }
 
@@ -103,6 +106,6 @@ public sealed record NodeState
     /// <summary>The address of the node's HTTP API.</summary>
     public string? Url { get; init; }
 
-    /// <summary>The version of the server.</summary>
+    /// <summary>The release of the server's software.</summary>
     public string? Version { get; init; }
 }

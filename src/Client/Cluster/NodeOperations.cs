@@ -7,26 +7,29 @@ namespace Diststore.Client;
 /// <summary>Operations on a single node. Writes with an unknown outcome are not retried.</summary>
 public sealed class NodeOperations
 {
-    // Keys have at most 1,024 bytes. Percent-encoding can triple them.
+    // The limit for a line of the list of keys. A key has at most 1,024 bytes, and percent-encoding can triple that.
     private const int MaxLineBytes = 4 * 1024;
 
     private readonly CallRunner _runner;
     private readonly EntryReads _reads;
     private readonly TimeSpan _readTimeout;
-    private readonly string _query;
+    private readonly string _nodeQuery;
 
     internal NodeOperations(CallRunner runner, EntryReads reads, TimeSpan readTimeout, string? node)
     {
         _runner = runner;
         _reads = reads;
         _readTimeout = readTimeout;
-        _query = node is null ? "" : $"?node={Keys.Escape(node)}";
+        _nodeQuery = node is null ? "" : $"?node={Keys.Escape(node)}";
     }
 
-    /// <summary>Reads a master's entry, a copy or a local-only entry, or returns null.</summary>
+    /// <summary>
+    /// Reads a key from this node only: from a master's store, a copy or a local-only entry. Returns null if the node
+    /// does not have the key.
+    /// </summary>
     /// <exception cref="DiststoreException">The node is unknown or did not respond.</exception>
     public Task<DiststoreEntry?> GetAsync(string key, CancellationToken cancellationToken = default) =>
-        _reads.GetAsync("/getlocal/", key, options: null, cancellationToken, operation: "get_local", _query);
+        _reads.GetAsync("/getlocal/", key, options: null, cancellationToken, operation: "get_local", _nodeQuery);
 
     /// <summary>Stores bytes as a local-only entry. See <see cref="DiststoreClient.GetAnywhereAsync"/>.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
@@ -41,7 +44,7 @@ public sealed class NodeOperations
         var call = new Call(
             "put_local",
             HttpMethod.Post,
-            $"/local/{Keys.ToSegment(key)}{_query}",
+            $"/local/{Keys.ToSegment(key)}{_nodeQuery}",
             RetryCondition.IfNotSent
         )
         {
@@ -71,7 +74,7 @@ public sealed class NodeOperations
     /// <exception cref="DiststoreOutcomeUnknownException">The delete may have been applied.</exception>
     public Task<bool> DeleteAsync(string key, CancellationToken cancellationToken = default)
     {
-        string target = $"/local/{Keys.ToSegment(key)}{_query}";
+        string target = $"/local/{Keys.ToSegment(key)}{_nodeQuery}";
         var call = new Call("delete_local", HttpMethod.Delete, target, RetryCondition.IfNotSent);
         return _runner.RunAsync(call, Parse, cancellationToken);
 
@@ -90,7 +93,7 @@ public sealed class NodeOperations
         [EnumeratorCancellation] CancellationToken cancellationToken = default
     )
     {
-        var call = new Call("list_local", HttpMethod.Get, $"/list{_query}", RetryCondition.Always);
+        var call = new Call("list_local", HttpMethod.Get, $"/list{_nodeQuery}", RetryCondition.Always);
         OpenedListing listing = await _runner.RunAsync(call, OpenListingAsync, cancellationToken).ConfigureAwait(false);
         using ServerResponse response = listing.Response;
         await using var _ = listing.Body.ConfigureAwait(false);
@@ -125,7 +128,7 @@ public sealed class NodeOperations
                 return null;
             }
 
-            // Only line feeds, carriage returns and percent signs are encoded.
+            // The server percent-encodes the line feeds, carriage returns and percent signs in a key.
             return Uri.UnescapeDataString(Encoding.UTF8.GetString(line.Span));
         }
         catch (IOException e)

@@ -16,7 +16,7 @@ internal static class ConfigurationValues
         foreach (DiststoreEntry entry in entries)
         {
             string path = entry.Key[prefix.Length..];
-            string key = path.Replace("/", ConfigurationPath.KeyDelimiter, StringComparison.Ordinal);
+            string configKey = path.Replace("/", ConfigurationPath.KeyDelimiter, StringComparison.Ordinal);
 
             // Editors on Windows begin a file with a byte order mark.
             ReadOnlyMemory<byte> value = entry.Value.Span.StartsWith(Encoding.UTF8.Preamble)
@@ -24,7 +24,7 @@ internal static class ConfigurationValues
                 : entry.Value;
             if (!IsJson(entry.ContentType))
             {
-                values[key] = Encoding.UTF8.GetString(value.Span);
+                values[configKey] = Encoding.UTF8.GetString(value.Span);
                 continue;
             }
 
@@ -34,7 +34,7 @@ internal static class ConfigurationValues
                     value,
                     new JsonDocumentOptions { AllowTrailingCommas = true, CommentHandling = JsonCommentHandling.Skip }
                 );
-                Add(values, key, json.RootElement);
+                Add(values, configKey, json.RootElement);
             }
             catch (Exception e) when (e is JsonException or InvalidOperationException)
             {
@@ -62,21 +62,25 @@ internal static class ConfigurationValues
             || type.MediaType!.EndsWith("+json", StringComparison.OrdinalIgnoreCase);
     }
 
-    private static void Add(Dictionary<string, string?> values, string key, JsonElement json)
+    /// <summary>
+    /// Adds a JSON value under a configuration key. Members and elements get their own keys below it.
+    /// </summary>
+    private static void Add(Dictionary<string, string?> values, string configKey, JsonElement json)
     {
         switch (json.ValueKind)
         {
-            // As in appsettings.json, an empty object or array still has a key. The binder reads "" as an empty array.
-            case JsonValueKind.Object when json.GetPropertyCount() == 0 && key.Length > 0:
-                values[key] = null;
+            // As in appsettings.json, an empty object or array still gets a configuration key. The configuration binder
+            // reads the value "" as an empty array.
+            case JsonValueKind.Object when json.GetPropertyCount() == 0 && configKey.Length > 0:
+                values[configKey] = null;
                 break;
-            case JsonValueKind.Array when json.GetArrayLength() == 0 && key.Length > 0:
-                values[key] = "";
+            case JsonValueKind.Array when json.GetArrayLength() == 0 && configKey.Length > 0:
+                values[configKey] = "";
                 break;
             case JsonValueKind.Object:
                 foreach (JsonProperty member in json.EnumerateObject())
                 {
-                    Add(values, Child(key, member.Name), member.Value);
+                    Add(values, Child(configKey, member.Name), member.Value);
                 }
 
                 break;
@@ -84,18 +88,19 @@ internal static class ConfigurationValues
                 int index = 0;
                 foreach (JsonElement element in json.EnumerateArray())
                 {
-                    Add(values, Child(key, $"{index}"), element);
+                    Add(values, Child(configKey, $"{index}"), element);
                     index++;
                 }
 
                 break;
             default:
-                values[key] = json.ValueKind == JsonValueKind.Null ? null : json.ToString();
+                values[configKey] = json.ValueKind == JsonValueKind.Null ? null : json.ToString();
                 break;
         }
     }
 
-    // The key is empty if the entry's key equals the prefix. Its members then become top-level keys.
-    private static string Child(string key, string name) =>
-        key.Length == 0 ? name : ConfigurationPath.Combine(key, name);
+    // Returns the configuration key of a JSON member or element. The parent's configuration key is empty if the entry's
+    // key equals the prefix. The members of that entry then become top-level configuration keys.
+    private static string Child(string configKey, string name) =>
+        configKey.Length == 0 ? name : ConfigurationPath.Combine(configKey, name);
 }

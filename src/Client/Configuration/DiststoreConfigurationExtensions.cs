@@ -38,6 +38,8 @@ public static class DiststoreConfigurationExtensions
         }
 
         var options = new DiststoreConfigurationOptions();
+        // Reads the client's options from the sources that were added before. A ConfigurationManager can be read
+        // directly. Any other builder must first be built into a temporary configuration.
         if (builder is IConfiguration existing)
         {
             Read(existing.GetSection(Section), options.Client);

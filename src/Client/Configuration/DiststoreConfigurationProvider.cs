@@ -8,11 +8,12 @@ namespace Diststore.Client;
 /// </summary>
 internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, IDisposable
 {
-    // The writes of a transaction arrive one after the other. A reload waits until no change follows for this time.
+    // The writes of a transaction arrive as separate changes. So that the application does not see only some of them,
+    // the provider publishes new values only after no change has arrived for this time.
     private static readonly TimeSpan QuietTime = TimeSpan.FromMilliseconds(50);
 
-    // The time after which a reload no longer waits.
-    private static readonly TimeSpan MaxReloadDelay = TimeSpan.FromSeconds(1);
+    // If changes keep arriving, the provider publishes the values after this time anyway.
+    private static readonly TimeSpan MaxPublishDelay = TimeSpan.FromSeconds(1);
 
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(5);
 
@@ -21,10 +22,10 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
     private readonly DiststoreClient _client;
     private readonly TimeProvider _time;
     private readonly CancellationTokenSource _stop = new();
-    private readonly TaskCompletionSource _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _firstValuesLoaded = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Lock _lock = new();
     private Task? _following;
-    private bool _hasLiveValues; // Guarded by _lock.
+    private bool _hasValuesFromCluster; // Guarded by _lock.
 
     public DiststoreConfigurationProvider(string prefix, DiststoreConfigurationOptions options)
     {
@@ -45,7 +46,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         _following = Task.Run(FollowAsync);
         try
         {
-            _started.Task.WaitAsync(_options.StartTimeout, _time).GetAwaiter().GetResult();
+            _firstValuesLoaded.Task.WaitAsync(_options.StartTimeout, _time).GetAwaiter().GetResult();
         }
         catch (Exception e) when (_options.Optional)
         {
@@ -53,8 +54,8 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
             Dictionary<string, string?> values = ReadLastKnown();
             lock (_lock)
             {
-                // The current values can arrive in the meantime.
-                if (!_hasLiveValues)
+                // The cluster's values may have arrived meanwhile. Those from the file must not replace them.
+                if (!_hasValuesFromCluster)
                 {
                     Data = values;
                 }
@@ -122,7 +123,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
                 // An unavailable cluster may come back, so Load keeps waiting. Any other failure ends its wait.
                 if (e is not DiststoreUnavailableException)
                 {
-                    _started.TrySetException(e);
+                    _firstValuesLoaded.TrySetException(e);
                 }
 
                 Report(e);
@@ -131,9 +132,13 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         }
     }
 
+    /// <summary>
+    /// Follows the changes until the watch fails, and publishes the values after each burst of changes.
+    /// </summary>
     private async Task FollowOnceAsync()
     {
-        // The order decides which key counts if two differ only in their case.
+        // A configuration ignores the case of keys, so of two keys that differ only in their case the later one counts.
+        // Sorting makes that choice independent of the order of the changes.
         var entries = new SortedDictionary<string, DiststoreEntry>(StringComparer.Ordinal);
         bool hasAllEntries = false;
         long? unpublishedSince = null; // the timestamp of the oldest change that is not published
@@ -149,7 +154,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
             {
                 await ((Task)next).WaitAsync(QuietTime, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 bool isQuiet = !next.IsCompleted;
-                if (isQuiet || _time.GetElapsedTime(since) >= MaxReloadDelay)
+                if (isQuiet || _time.GetElapsedTime(since) >= MaxPublishDelay)
                 {
                     try
                     {
@@ -193,6 +198,9 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         }
     }
 
+    /// <summary>
+    /// Replaces the configuration's values, saves them to the last-known file, and notifies the application.
+    /// </summary>
     private void Publish(IEnumerable<DiststoreEntry> entries)
     {
         Dictionary<string, string?> values;
@@ -202,8 +210,8 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         }
         catch (FormatException e)
         {
-            // The last values stay until the key has a valid one.
-            _started.TrySetException(e);
+            // An entry has invalid JSON. The configuration keeps all its previous values until that is corrected.
+            _firstValuesLoaded.TrySetException(e);
             Report(e);
             return;
         }
@@ -211,17 +219,17 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         lock (_lock)
         {
             // A change can leave all values as they are, for example if it only sets an expiry.
-            bool isUnchanged = _hasLiveValues && Data.Count == values.Count && !values.Except(Data).Any();
+            bool isUnchanged = _hasValuesFromCluster && Data.Count == values.Count && !values.Except(Data).Any();
             if (isUnchanged)
             {
                 return;
             }
 
             Data = values;
-            _hasLiveValues = true;
+            _hasValuesFromCluster = true;
         }
 
-        _started.TrySetResult();
+        _firstValuesLoaded.TrySetResult();
         try
         {
             if (_options.LastKnownFile is { } path)

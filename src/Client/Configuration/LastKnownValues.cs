@@ -3,26 +3,28 @@ using System.Text.Json.Serialization;
 
 namespace Diststore.Client;
 
-/// <summary>A file with the last values, for a start without the cluster.</summary>
+/// <summary>
+/// Keeps the last configuration values in a file, so that an application can start while the cluster is unavailable.
+/// </summary>
 internal static partial class LastKnownValues
 {
     /// <summary>Replaces the file in one step.</summary>
     public static void Write(string path, IDictionary<string, string?> values)
     {
-        string partial = path + ".partial";
+        string partialPath = path + ".partial";
         var options = new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write };
         if (!OperatingSystem.IsWindows())
         {
             options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
         }
 
-        using (var file = new FileStream(partial, options))
+        using (var file = new FileStream(partialPath, options))
         {
             JsonSerializer.Serialize(file, new(values), ValuesContext.Default.DictionaryStringString);
             file.Flush(flushToDisk: true);
         }
 
-        File.Move(partial, path, overwrite: true);
+        File.Move(partialPath, path, overwrite: true);
     }
 
     /// <summary>Returns the values, or none if there is no file yet.</summary>

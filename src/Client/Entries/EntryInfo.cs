@@ -27,7 +27,9 @@ public sealed record EntryInfo
     /// <summary>The time until expiry, rounded up to seconds. Only set by reads of a single key.</summary>
     public TimeSpan? ExpiresIn { get; init; }
 
-    /// <summary>The maximum age of the data, rounded down to seconds, or null if unknown.</summary>
+    /// <summary>
+    /// The time since the data was last known to be current, rounded down to seconds, or null if unknown.
+    /// </summary>
     public TimeSpan? Age { get; init; }
 
     /// <summary>The name of the node that responded.</summary>

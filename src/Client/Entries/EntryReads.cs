@@ -10,6 +10,10 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
     public const string KeyPath = "/v1/kv/";
     public const int MaxKeysPerRequest = 1_000;
 
+    /// <summary>
+    /// Reads a key from the route that begins with <paramref name="path"/>. <paramref name="operation"/> is the call's
+    /// name in metrics.
+    /// </summary>
     public Task<DiststoreEntry?> GetAsync(
         string path,
         string key,
@@ -25,11 +29,11 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         async ValueTask<ParsedResponse<DiststoreEntry?>> ParseAsync(
             ServerResponse response,
             Problem? problem,
-            CancellationToken token
+            CancellationToken attemptCancellation
         ) =>
             response.Status switch
             {
-                200 => new(await ReadEntryAsync(response, key, token).ConfigureAwait(false)),
+                200 => new(await ReadEntryAsync(response, key, attemptCancellation).ConfigureAwait(false)),
                 404 when problem?.Code == DiststoreProblem.NoSuchKey => new(null),
                 _ => ParsedResponse<DiststoreEntry?>.None,
             };
@@ -49,13 +53,13 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         async ValueTask<ParsedResponse<ConditionalReadResult>> ParseAsync(
             ServerResponse response,
             Problem? problem,
-            CancellationToken token
+            CancellationToken attemptCancellation
         )
         {
             switch (response.Status)
             {
                 case 200:
-                    DiststoreEntry entry = await ReadEntryAsync(response, key, token).ConfigureAwait(false);
+                    DiststoreEntry entry = await ReadEntryAsync(response, key, attemptCancellation).ConfigureAwait(false);
                     return new(new ConditionalReadResult(ConditionalReadStatus.Changed, entry));
                 case 304:
                     return new(new ConditionalReadResult(ConditionalReadStatus.Unchanged, Entry: null));
@@ -72,7 +76,8 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         Call call = CreateCall("head", HttpMethod.Head, KeyPath + Keys.ToSegment(key), options);
         return runner.RunAsync(call, Parse, cancellationToken);
 
-        // A response to HEAD has no problem body. On this route a node sends 404 only for a missing key.
+        // A response to HEAD has no body that could name the problem. But on this route a node sends 404 only for a
+        // missing key.
         ParsedResponse<EntryInfo?> Parse(ServerResponse response, Problem? problem) =>
             response.Status switch
             {
@@ -97,7 +102,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         async ValueTask<ParsedResponse<OpenedEntry?>> ParseAsync(
             ServerResponse response,
             Problem? problem,
-            CancellationToken token
+            CancellationToken attemptCancellation
         )
         {
             if (response.Status is not (200 or 206))
@@ -105,7 +110,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
                 return problem?.Code == DiststoreProblem.NoSuchKey ? new(null) : ParsedResponse<OpenedEntry?>.None;
             }
 
-            Stream body = await response.OpenAsync(token).ConfigureAwait(false);
+            Stream body = await response.OpenAsync(attemptCancellation).ConfigureAwait(false);
             EntryInfo info = InfoFromHeaders(response, key, response.Length);
             long offset = 0;
             long? totalSize = response.Length;
@@ -129,16 +134,17 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
     {
         foreach (string[] chunk in keys.Chunk(MaxKeysPerRequest))
         {
-            // A response may have only the first of the requested entries.
-            int done = 0;
-            while (done < chunk.Length)
+            // The server limits the size of a response, so it may return the entries of only the first keys. The loop
+            // then requests the rest.
+            int keysRead = 0;
+            while (keysRead < chunk.Length)
             {
-                MultiGetPage page = await ReadManyAsync(chunk[done..], options, cancellationToken)
+                MultiGetPage page = await ReadManyAsync(chunk[keysRead..], options, cancellationToken)
                     .ConfigureAwait(false);
                 foreach (DiststoreEntry? entry in page.Entries)
                 {
-                    yield return new(chunk[done], entry);
-                    done++;
+                    yield return new(chunk[keysRead], entry);
+                    keysRead++;
                 }
             }
         }
@@ -196,7 +202,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         async ValueTask<ParsedResponse<MultiGetPage>> ParseAsync(
             ServerResponse response,
             Problem? problem,
-            CancellationToken token
+            CancellationToken attemptCancellation
         )
         {
             if (response.Status != 200)
@@ -204,13 +210,14 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
                 return ParsedResponse<MultiGetPage>.None;
             }
 
-            ReadResponse page = await response.ReadJsonAsync(ApiJson.Default.ReadResponse, token).ConfigureAwait(false);
+            ReadResponse page = await response.ReadJsonAsync(ApiJson.Default.ReadResponse, attemptCancellation).ConfigureAwait(false);
             DiststoreEntry?[] entries = [.. page.Entries.Select(entry => entry?.ToEntry(response.Node, response.Age))];
-            long next = page.Next ?? keys.Length;
-            if (entries.Length != next || entries.Length == 0 || entries.Length > keys.Length)
+            // Next is the index of the first key that the response leaves out. It is null if all keys are answered.
+            long answeredKeys = page.Next ?? keys.Length;
+            if (entries.Length != answeredKeys || entries.Length == 0 || entries.Length > keys.Length)
             {
                 throw new FormatException(
-                    $"The server sent {entries.Length} entries for {keys.Length} keys, with {next} as the next."
+                    $"The server sent {entries.Length} entries for {keys.Length} keys, with {answeredKeys} as the next."
                 );
             }
 

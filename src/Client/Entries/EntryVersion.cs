@@ -5,7 +5,7 @@ namespace Diststore.Client;
 /// <summary>An opaque version of an entry. Versions can only be compared for equality.</summary>
 public readonly record struct EntryVersion
 {
-    // Servers use about a dozen.
+    // A generous limit for the text of a version. The versions of servers have about a dozen characters.
     private const int MaxCharacters = 100;
 
     private readonly string? _text;
@@ -55,7 +55,7 @@ public readonly record struct EntryVersion
     /// <summary>Returns the version as text, or an empty string for the default value.</summary>
     public override string ToString() => _text ?? "";
 
-    // RFC 9110, section 8.8.3.
+    // Returns the version in quotes, as HTTP's ETag and If-Match headers have it (RFC 9110, section 8.8.3).
     internal string ToEntityTag()
     {
         ThrowIfDefault();

@@ -5,15 +5,15 @@ namespace Diststore.Client;
 /// <summary>The expiry of a value. The value is deleted at that time by the primary's clock.</summary>
 public readonly record struct Expiry
 {
-    private static readonly TimeSpan MaxTimeToLive = TimeSpan.FromSeconds(3_153_600_000);
+    private static readonly TimeSpan MaxTimeToLive = TimeSpan.FromSeconds(3_153_600_000); // 100 years
 
-    private readonly TimeSpan? _after;
-    private readonly DateTimeOffset? _at;
+    private readonly TimeSpan? _timeToLive;
+    private readonly DateTimeOffset? _expiresAt;
 
     private Expiry(TimeSpan? after, DateTimeOffset? at)
     {
-        _after = after;
-        _at = at;
+        _timeToLive = after;
+        _expiresAt = at;
     }
 
     /// <summary>The value does not expire.</summary>
@@ -43,11 +43,15 @@ public readonly record struct Expiry
     /// <summary>Converts a time to live, like <see cref="After"/>.</summary>
     public static Expiry FromTimeSpan(TimeSpan timeToLive) => After(timeToLive);
 
+    /// <summary>
+    /// The time to live in seconds, as the API's <c>ttl</c>. Null unless <see cref="After"/> made this.
+    /// </summary>
     internal string? Seconds =>
-        _after is { } timeToLive
+        _timeToLive is { } timeToLive
             ? ((decimal)timeToLive.Ticks / TimeSpan.TicksPerSecond).ToString("0.#######", CultureInfo.InvariantCulture)
             : null;
 
+    /// <summary>The time of expiry, as the API's <c>expiresAt</c>. Null unless <see cref="At"/> made this.</summary>
     internal string? Timestamp =>
-        _at?.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
+        _expiresAt?.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 }

@@ -5,7 +5,7 @@ namespace Diststore.Client;
 /// <summary>A page of a list.</summary>
 /// <param name="Entries">The entries.</param>
 /// <param name="Next">The key after which the next page begins, or null on the last page.</param>
-/// <param name="Id">The id from which changes after this page can be watched.</param>
+/// <param name="Id">The resume token for a watch of the changes that were made after this page was read.</param>
 internal sealed record ListPage<T>(IReadOnlyList<T> Entries, string? Next, string Id);
 
 /// <summary>Lists the keys of the masters.</summary>
@@ -49,6 +49,7 @@ internal sealed class Listings(CallRunner runner, Session? session)
             return page;
         }
 
+        // The page may hold a longer key that only begins with the watched one. No further page can have the key.
         return page with
         {
             Entries = [.. page.Entries.Where(entry => entry.Key == watch.Key)],
@@ -56,7 +57,9 @@ internal sealed class Listings(CallRunner runner, Session? session)
         };
     }
 
-    /// <summary>Returns the id of the latest change.</summary>
+    /// <summary>
+    /// Returns the resume token of the latest change. Every page of a listing has one, so this reads the smallest page.
+    /// </summary>
     public async Task<string> GetPositionAsync(CancellationToken cancellationToken)
     {
         var options = new ListOptions { PageSize = 1, Consistency = Consistency.Strong };
@@ -101,7 +104,7 @@ internal sealed class Listings(CallRunner runner, Session? session)
         async ValueTask<ParsedResponse<CountResponse>> ParseAsync(
             ServerResponse response,
             Problem? problem,
-            CancellationToken token
+            CancellationToken attemptCancellation
         )
         {
             if (response.Status != 200)
@@ -110,7 +113,7 @@ internal sealed class Listings(CallRunner runner, Session? session)
             }
 
             CountResponse body = await response
-                .ReadJsonAsync(ApiJson.Default.CountResponse, token)
+                .ReadJsonAsync(ApiJson.Default.CountResponse, attemptCancellation)
                 .ConfigureAwait(false);
             CheckAdvances(body.Next, after);
             return new(body);
@@ -123,6 +126,7 @@ internal sealed class Listings(CallRunner runner, Session? session)
 
     private static Change ToPut(EntryBody entry, string? node) => entry.ToPut(node);
 
+    /// <summary>Returns the query parameters that select the keys, each with a leading ampersand.</summary>
     private static string RangeQuery(string prefix, string? after)
     {
         string prefixQuery = prefix.Length > 0 ? $"&prefix={Keys.Escape(prefix)}" : "";
@@ -130,7 +134,7 @@ internal sealed class Listings(CallRunner runner, Session? session)
         return prefixQuery + afterQuery;
     }
 
-    // Prevents an endless loop if a server repeats a page.
+    // Throws if the next page would begin where this one began. Otherwise a faulty server could cause an endless loop.
     private static void CheckAdvances(string? next, string? after)
     {
         if (next is not null && next == after)
@@ -189,7 +193,7 @@ internal sealed class Listings(CallRunner runner, Session? session)
         async ValueTask<ParsedResponse<ListPage<T>>> ParseAsync(
             ServerResponse response,
             Problem? problem,
-            CancellationToken token
+            CancellationToken attemptCancellation
         )
         {
             if (response.Status != 200)
@@ -197,7 +201,7 @@ internal sealed class Listings(CallRunner runner, Session? session)
                 return ParsedResponse<ListPage<T>>.None;
             }
 
-            ListResponse body = await response.ReadJsonAsync(ApiJson.Default.ListResponse, token).ConfigureAwait(false);
+            ListResponse body = await response.ReadJsonAsync(ApiJson.Default.ListResponse, attemptCancellation).ConfigureAwait(false);
             ApiJson.CheckNoNulls(body.Keys);
             T[] entries = [.. body.Keys.Select(entry => convert(entry, response.Node))];
             CheckAdvances(body.Next, after);

@@ -23,7 +23,7 @@ public sealed class OpenedEntry : IAsyncDisposable, IDisposable
     /// </summary>
     public Stream Content { get; }
 
-    /// <summary>The offset of the first byte in the value, in bytes.</summary>
+    /// <summary>The offset in the whole value at which <see cref="Content"/> begins, in bytes.</summary>
     public long Offset { get; }
 
     /// <summary>The size of the whole value in bytes, if known.</summary>

@@ -8,18 +8,18 @@ internal static class ReadHeaders
     public static Call WithConsistency(this Call call, ReadOptions? options, Session? session)
     {
         // The read must show both the write that the options name and the last write of the session.
-        long? sequence = options?.MinSequence;
+        long? minSequence = options?.MinSequence;
         long sessionSequence = session?.Sequence ?? 0;
         if (sessionSequence > 0)
         {
-            sequence = Math.Max(sessionSequence, sequence ?? 0);
+            minSequence = Math.Max(sessionSequence, minSequence ?? 0);
         }
 
-        return call.WithHeader("Cache-Control", options is null ? null : Directives(options))
-            .WithHeader("Diststore-Min-Sequence", sequence?.ToString(CultureInfo.InvariantCulture));
+        return call.WithHeader("Cache-Control", options is null ? null : CacheControlValue(options))
+            .WithHeader("Diststore-Min-Sequence", minSequence?.ToString(CultureInfo.InvariantCulture));
     }
 
-    private static string? Directives(ReadOptions options)
+    private static string? CacheControlValue(ReadOptions options)
     {
         var directives = new List<string>();
         if (options.Consistency == Consistency.Strong)

@@ -3,7 +3,9 @@ namespace Diststore.Client;
 /// <summary>The consistency of a read.</summary>
 public enum Consistency
 {
-    /// <summary>Shows data within the cluster's freshness bound, by default one second. This is the fastest.</summary>
+    /// <summary>
+    /// Shows data that is at most as old as the cluster's staleness bound, by default one second. This is the fastest.
+    /// </summary>
     Bounded = 0,
 
     /// <summary>Shows every write that was acknowledged before the read began (linearizable).</summary>
@@ -28,11 +30,14 @@ public sealed record ReadOptions : CallOptions
     /// <summary>The consistency of the read.</summary>
     public Consistency Consistency { get; init; }
 
-    /// <summary>A stricter bound on the age of the data than the cluster's, rounded down to seconds.</summary>
+    /// <summary>
+    /// The maximum age of the data, if it must be below the cluster's staleness bound. Rounded down to seconds.
+    /// </summary>
     public TimeSpan? MaxAge { get; init; }
 
     /// <summary>
-    /// The time by which data may exceed the bound if no master responds. <see cref="TimeSpan.MaxValue"/> allows any.
+    /// The time by which the age of the data may exceed the staleness bound if no master responds.
+    /// <see cref="TimeSpan.MaxValue"/> allows data of any age.
     /// </summary>
     public TimeSpan? MaxStale { get; init; }
 

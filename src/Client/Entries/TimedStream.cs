@@ -1,11 +1,11 @@
 namespace Diststore.Client;
 
 /// <summary>Limits the time of each read from a server's stream.</summary>
-internal sealed class TimedStream(Stream inner, TimeSpan limit, TimeProvider time) : ReadOnlyStream
+internal sealed class TimedStream(Stream inner, TimeSpan readTimeout, TimeProvider time) : ReadOnlyStream
 {
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
-        using var deadline = new CancellationTokenSource(limit, time);
+        using var deadline = new CancellationTokenSource(readTimeout, time);
         using var linked = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
         try
         {
@@ -13,7 +13,7 @@ internal sealed class TimedStream(Stream inner, TimeSpan limit, TimeProvider tim
         }
         catch (OperationCanceledException e) when (!cancellationToken.IsCancellationRequested)
         {
-            throw new IOException($"The server sent nothing for {limit}.", new TimeoutException(e.Message, e));
+            throw new IOException($"The server sent nothing for {readTimeout}.", new TimeoutException(e.Message, e));
         }
     }
 

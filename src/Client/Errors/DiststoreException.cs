@@ -44,7 +44,7 @@ public sealed class DiststoreUnavailableException : DiststoreException
 /// <summary>The outcome of a write is unknown. It was applied once or not at all, or may still be applied.</summary>
 /// <remarks>
 /// If you have chosen an idempotency key, repeat the call with it within <c>Masters:IdempotencyRetention</c> (by
-/// default 10 minutes) to learn the outcome. After that, or without a key, read the data first.
+/// default 10 minutes) to learn the outcome. Later, or without an idempotency key, read the entry to learn it.
 /// </remarks>
 public sealed class DiststoreOutcomeUnknownException : DiststoreException
 {
@@ -52,9 +52,10 @@ public sealed class DiststoreOutcomeUnknownException : DiststoreException
         : base(message, cause) => IdempotencyKey = idempotencyKey;
 
     /// <summary>
-    /// The idempotency key with which the call can be repeated, or null. The client's own keys cannot be used again,
-    /// because the cluster soon forgets them. If a put read a stream that cannot seek, the client's own key stays
-    /// valid and is returned here.
+    /// The idempotency key with which the call can be repeated, or null. It is the one that you chose. One that the
+    /// client generated is not returned, because the cluster soon forgets it. The exception is a put from a stream that
+    /// cannot seek: the client cannot retry it, so the cluster keeps the generated idempotency key as long as a chosen
+    /// one.
     /// </summary>
     public string? IdempotencyKey { get; }
 }
@@ -79,6 +80,6 @@ public sealed class DiststoreChangesGoneException : DiststoreException
         Failure = new Failure(FailureKind.NotEvaluated, message) { Problem = DiststoreProblem.Gone, Status = 410 };
     }
 
-    /// <summary>The requested id, or null if the watch began without one.</summary>
+    /// <summary>The resume token after which changes were requested, or null if the watch began without one.</summary>
     public string? Id { get; }
 }

@@ -9,10 +9,10 @@ public static class DiststoreProblem
     /// <summary>The request is incomplete. Nothing was applied.</summary>
     public const string Malformed = "malformed";
 
-    /// <summary>The token is missing or unknown.</summary>
+    /// <summary>The bearer token is missing or unknown.</summary>
     public const string Unauthorized = "unauthorized";
 
-    /// <summary>The token does not permit the request.</summary>
+    /// <summary>The bearer token does not permit the request.</summary>
     public const string Forbidden = "forbidden";
 
     /// <summary>The key does not exist.</summary>
@@ -30,7 +30,7 @@ public static class DiststoreProblem
     /// <summary>The request conflicts with the current state.</summary>
     public const string Conflict = "conflict";
 
-    /// <summary>The changes after this id are no longer available.</summary>
+    /// <summary>The changes after the requested resume token are no longer available.</summary>
     public const string Gone = "gone";
 
     /// <summary>The condition does not hold.</summary>
@@ -69,7 +69,7 @@ public static class DiststoreProblem
     /// <summary>The write may have been applied, or may still be.</summary>
     public const string OutcomeUnknown = "outcome-unknown";
 
-    /// <summary>No node that could answer responded.</summary>
+    /// <summary>The answer to a read is not known, because no node that could give it has responded.</summary>
     public const string NotKnown = "not-known";
 
     /// <summary>The server is overloaded. Nothing was applied.</summary>

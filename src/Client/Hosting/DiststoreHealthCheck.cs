@@ -5,7 +5,8 @@ namespace Diststore.Client;
 /// <summary>Checks whether the cluster can serve strong reads and acknowledge writes now.</summary>
 internal sealed class DiststoreHealthCheck(DiststoreClient client, string key, TimeProvider time) : IHealthCheck
 {
-    // Both calls together must end before the check times out. Otherwise its result would not name the reason.
+    // The check makes two calls: a read, and a request for the cluster's state. Together they must end before the
+    // check's own timeout, by default 5 s. Otherwise its result would name only that timeout, and not the reason.
     private static readonly TimeSpan MaxCallTime = TimeSpan.FromSeconds(2);
     private static readonly ReadOptions StrongRead = ReadOptions.Strong with { Timeout = MaxCallTime };
 

@@ -50,12 +50,17 @@ internal sealed class ContenderQueues
         }
     }
 
+    /// <summary>
+    /// The contenders for one key. The first one holds the semaphore. <see cref="Dispose"/> does not end the queue: the
+    /// first contender calls it to leave, and to let the next one go on.
+    /// </summary>
     private sealed class Queue(ContenderQueues queues, string key) : IDisposable
     {
         public string Key => key;
 
         public SemaphoreSlim Semaphore { get; } = new(initialCount: 1, maxCount: 1);
 
+        /// <summary>The number of contenders, including the first one. Guarded by <c>_queues</c>.</summary>
         public int Contenders { get; set; }
 
         public void Dispose()

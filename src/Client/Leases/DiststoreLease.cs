@@ -7,7 +7,8 @@ namespace Diststore.Client;
 /// </remarks>
 public sealed class DiststoreLease : IAsyncDisposable
 {
-    // The rest of the term covers clocks that run at different rates, and the time to stop.
+    // The share of the term, counted from the last renewal, during which this process regards the lease as held. The
+    // rest covers clocks that run at different rates, and the time that the application needs to stop its work.
     private const double HeldShare = 0.9;
 
     private readonly DiststoreClient _client;
@@ -17,7 +18,9 @@ public sealed class DiststoreLease : IAsyncDisposable
     private readonly TaskCompletionSource _released = new();
     private readonly Task _renewing;
 
-    // Only RenewAsync uses it, and DisposeAsync after that has ended. Null after a write with an unknown outcome.
+    // The version of the lease's key, for the condition of the next write. Null if it must be read first, because the
+    // last write failed or has an unknown outcome. Only RenewAsync uses it, and DisposeAsync after RenewAsync has
+    // ended.
     private EntryVersion? _version;
     private long _renewedAt; // the timestamp at which the last successful write was sent
     private int _isDisposed;
@@ -36,7 +39,7 @@ public sealed class DiststoreLease : IAsyncDisposable
         _version = version;
         _renewedAt = sentAt;
         FencingToken = FencingToken.Of(version);
-        _lost = new CancellationTokenSource(Remaining, time);
+        _lost = new CancellationTokenSource(TimeUntilLost, time);
         Lost = _lost.Token;
         _renewing = RenewAsync();
     }
@@ -52,21 +55,22 @@ public sealed class DiststoreLease : IAsyncDisposable
 
     /// <summary>Fires before another holder can begin, and when the lease is disposed of.</summary>
     /// <remarks>
-    /// It fires after 90 % of the term without a renewal. The rest covers clocks whose rates differ by up to 5 %, and
-    /// leaves the same time to stop.
+    /// It fires after 90 % of the term without a renewal. Of the other 10 %, half covers clocks that run at different
+    /// rates, and half is the time to stop the work.
     /// </remarks>
     public CancellationToken Lost { get; }
 
     /// <summary>
     /// Indicates whether the lease is held. Reads the clock, so it is right even if <see cref="Lost"/> fires late.
     /// </summary>
-    public bool IsHeld => !Lost.IsCancellationRequested && Remaining > TimeSpan.Zero;
+    public bool IsHeld => !Lost.IsCancellationRequested && TimeUntilLost > TimeSpan.Zero;
 
     private TimeSpan RenewalInterval => _value.Term / 3;
 
     private TimeSpan RetryDelay => _value.Term / 20;
 
-    private TimeSpan Remaining
+    /// <summary>The time until the lease counts as lost, unless it is renewed before.</summary>
+    private TimeSpan TimeUntilLost
     {
         get
         {
@@ -88,14 +92,15 @@ public sealed class DiststoreLease : IAsyncDisposable
 
         try
         {
-            // Callbacks of the application can throw.
+            // This runs the application's callbacks on Lost. If one throws, the lease must still be released.
             _lost.Cancel();
         }
         finally
         {
             _released.SetResult();
 
-            // The renewal fails if it cancels Lost and a callback throws.
+            // RenewAsync also cancels Lost, so it fails if a callback of the application throws. That must not prevent
+            // the release.
             await _renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             _lost.Dispose();
             await _value.TryDeleteAsync(_client, _version).ConfigureAwait(false);
@@ -107,6 +112,7 @@ public sealed class DiststoreLease : IAsyncDisposable
         TimeSpan wait = RenewalInterval;
         while (true)
         {
+            // Sleeps until the next renewal is due. DisposeAsync ends the sleep early.
             await _released.Task.WaitAsync(wait, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (Lost.IsCancellationRequested)
             {
@@ -139,12 +145,14 @@ public sealed class DiststoreLease : IAsyncDisposable
     private async Task<bool> TryRenewAsync()
     {
         _version ??= await _value.ReadVersionAsync(_client, Lost).ConfigureAwait(false);
+        // Without a version, the key was deleted or has the value of another holder.
         if (_version is not { } version)
         {
             _lost.Cancel();
             return false;
         }
 
+        // The version is unknown until the write succeeds. If the write throws, the next attempt reads it.
         _version = null;
         long sentAt = _time.GetTimestamp();
         var options = new PutOptions
@@ -156,13 +164,13 @@ public sealed class DiststoreLease : IAsyncDisposable
         WriteResult result = await _client.PutAsync(Key, Value, options, Lost).ConfigureAwait(false);
         if (!result.IsApplied)
         {
-            return false; // The next attempt reads the version.
+            return false; // The key has another version than expected. The next attempt reads it.
         }
 
         _version = result.Version;
         Volatile.Write(ref _renewedAt, sentAt);
-        // Has no effect if the time is already over.
-        _lost.CancelAfter(Remaining);
+        // Postpones Lost. If it has fired during the write, it stays fired: a lost lease does not come back.
+        _lost.CancelAfter(TimeUntilLost);
         return true;
     }
 }

@@ -1,6 +1,8 @@
 namespace Diststore.Client;
 
-/// <summary>Ends the wait of a contender when the key changes. Not thread-safe.</summary>
+/// <summary>
+/// Wakes a contender (a caller that waits for a lease) when the lease's key changes. Not thread-safe.
+/// </summary>
 /// <remarks>Without a watch, the contender reads the key at an interval.</remarks>
 internal sealed class KeySignal : IAsyncDisposable
 {
@@ -17,7 +19,7 @@ internal sealed class KeySignal : IAsyncDisposable
     /// <param name="key">The key.</param>
     /// <param name="position">The log position after which the watch begins.</param>
     /// <param name="time">The clock.</param>
-    /// <param name="isWatched">Indicates whether to watch the key.</param>
+    /// <param name="isWatched">True to open a watch on the key, false to poll it.</param>
     public KeySignal(DiststoreClient client, string key, string position, TimeProvider time, bool isWatched)
     {
         _time = time;
@@ -34,13 +36,16 @@ internal sealed class KeySignal : IAsyncDisposable
         }
     }
 
-    /// <summary>Waits until the key has changed, at most for the given time.</summary>
-    public async Task WaitAsync(TimeSpan max, CancellationToken cancellationToken)
+    /// <summary>
+    /// Waits until the key has changed, at most for <paramref name="maxWait"/>. Without a working watch, waits at most
+    /// for <see cref="PollInterval"/>, so that the caller reads the key again.
+    /// </summary>
+    public async Task WaitAsync(TimeSpan maxWait, CancellationToken cancellationToken)
     {
         if (_nextChange is { IsFaulted: false })
         {
             await ((Task)_nextChange)
-                .WaitAsync(max, _time, cancellationToken)
+                .WaitAsync(maxWait, _time, cancellationToken)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
             if (_nextChange.IsCompletedSuccessfully)
@@ -52,7 +57,7 @@ internal sealed class KeySignal : IAsyncDisposable
         {
             // There is no watch, or it failed, for example because the server has too many. If the failure
             // lasts, the contender's next read reports it.
-            await Task.Delay(max < PollInterval ? max : PollInterval, _time, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(maxWait < PollInterval ? maxWait : PollInterval, _time, cancellationToken).ConfigureAwait(false);
         }
     }
 

@@ -4,13 +4,16 @@ namespace Diststore.Client;
 /// <remarks>A takeover depends only on this time, and not on the clock of any other machine.</remarks>
 internal sealed class LeaseSightings(TimeProvider time, int maxKeys = LeaseSightings.MaxKeys)
 {
-    /// <summary>The maximum number of keys. Beyond it, the client forgets the one that it saw longest ago.</summary>
+    /// <summary>
+    /// The maximum number of remembered leases. Above it, the one that was last read longest ago is forgotten.
+    /// </summary>
     public const int MaxKeys = 10_000;
 
     private readonly Dictionary<string, Sighting> _seen = new(StringComparer.Ordinal); // Guarded by itself.
 
     /// <summary>
-    /// Records that a lease was just read, and returns the time for which it must stay unchanged from now on.
+    /// Records that a lease was just read, and returns how much longer its version must stay unchanged before this
+    /// client may take it over. The result is zero or negative if the term has passed.
     /// </summary>
     public TimeSpan RemainingTerm(DiststoreEntry entry)
     {
@@ -42,6 +45,9 @@ internal sealed class LeaseSightings(TimeProvider time, int maxKeys = LeaseSight
         }
     }
 
+    /// <summary>
+    /// One version of a lease's key, with the timestamps of the first and the last read that showed it.
+    /// </summary>
     private sealed class Sighting(EntryVersion? version, long firstSeenAt)
     {
         public EntryVersion? Version { get; } = version;

@@ -3,7 +3,10 @@ using System.Text.Json;
 
 namespace Diststore.Client;
 
-/// <summary>The value that a contender writes to the key of a lease. Renewals write it again.</summary>
+/// <summary>
+/// The value that a contender (a caller that tries to acquire a lease) writes to the lease's key. It has a random id,
+/// so no two contenders write the same value. Renewals write it again.
+/// </summary>
 internal sealed class LeaseValue
 {
     public static readonly TimeSpan MinTerm = TimeSpan.FromSeconds(1);
@@ -42,10 +45,12 @@ internal sealed class LeaseValue
     public ReadOnlyMemory<byte> Bytes { get; }
 
     /// <summary>
-    /// The timeout of each write. If a server does not respond, the term leaves time to try another one.
+    /// The timeout of each call for this lease, also of reads. It is a third of the term, so that there is time to try
+    /// another server if one does not respond.
     /// </summary>
     public TimeSpan WriteTimeout => Term / 3;
 
+    /// <summary>Returns true if the entry has this value, so that this contender has written it.</summary>
     public bool IsValueOf(DiststoreEntry entry) => entry.Value.Span.SequenceEqual(Bytes.Span);
 
     /// <summary>Reads the term of another holder.</summary>
@@ -65,7 +70,10 @@ internal sealed class LeaseValue
         }
     }
 
-    /// <summary>Returns the version of this value, or null if the key has none or that of another contender.</summary>
+    /// <summary>
+    /// Reads the key, and returns the entry's version if it has this value. Returns null if the key does not exist or
+    /// has the value of another contender.
+    /// </summary>
     public async Task<EntryVersion?> ReadVersionAsync(DiststoreClient client, CancellationToken cancellationToken)
     {
         ReadOptions options = ReadOptions.Strong with { Timeout = WriteTimeout };
@@ -73,17 +81,20 @@ internal sealed class LeaseValue
         return entry is not null && IsValueOf(entry) ? entry.Version : null;
     }
 
-    /// <summary>Deletes this value, so that another contender can begin. Keeps the value of any other.</summary>
+    /// <summary>
+    /// Deletes the key if it has this value, so that another contender can acquire the lease at once.
+    /// </summary>
     /// <remarks>
     /// If the cluster does not respond, this does not throw. Another contender can then begin after the term.
     /// </remarks>
     /// <param name="client">The client.</param>
-    /// <param name="version">The version of this value, if it is known.</param>
+    /// <param name="version">The version of the entry with this value, or null to read it first.</param>
     public async Task TryDeleteAsync(DiststoreClient client, EntryVersion? version)
     {
         try
         {
-            // A write that was canceled can still change the version.
+            // A renewal that was canceled can still be applied, and give the entry a new version. The conditional
+            // delete then fails, so the loop reads the version and tries again.
             for (int attempt = 0; attempt < MaxDeleteAttempts; attempt++)
             {
                 version ??= await ReadVersionAsync(client, CancellationToken.None).ConfigureAwait(false);

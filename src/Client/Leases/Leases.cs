@@ -1,6 +1,6 @@
 namespace Diststore.Client;
 
-/// <summary>Acquires leases. Thread-safe.</summary>
+/// <summary>Acquires leases. A <i>contender</i> is a caller that tries to acquire one. Thread-safe.</summary>
 /// <remarks>
 /// A contender takes over only after it has seen the key unchanged for the holder's term by its own clock, and only if
 /// the key still has that version. The holder counts its term from an earlier moment: when it sent its last write.
@@ -15,19 +15,19 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
 
     private readonly ContenderQueues _queues = new();
     private readonly LeaseSightings _sightings = new(time);
-    private int _signalCount;
+    private int _signalCount; // the number of KeySignals that exist, with or without a watch
 
     /// <summary>Acquires a lease if no other holder has it.</summary>
     public async Task<DiststoreLease?> TryAcquireAsync(string key, TimeSpan term, CancellationToken cancellationToken)
     {
         var value = new LeaseValue(key, term);
-        (WriteCondition? condition, _) = await ReadAsync(value, cancellationToken).ConfigureAwait(false);
+        (WriteCondition? condition, _) = await CheckAvailabilityAsync(value, cancellationToken).ConfigureAwait(false);
         if (condition is null)
         {
             return null;
         }
 
-        return await WriteAsync(value, condition, cancellationToken).ConfigureAwait(false);
+        return await WriteLeaseAsync(value, condition, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Waits until the lease is acquired, also while the cluster does not respond.</summary>
@@ -43,13 +43,18 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
             }
             catch (DiststoreException e) when (e is DiststoreOutcomeUnknownException or DiststoreUnavailableException)
             {
-                // The next read shows the outcome of a write.
-                TimeSpan delay = backoff.GetDelay(attempt, addresses: 1, retryAfter: null);
+                // An unknown outcome does no harm: the next round reads the key, and sees whether the write was
+                // applied.
+                TimeSpan delay = backoff.GetDelay(attempt, addressCount: 1, retryAfter: null);
                 await Task.Delay(delay, time, cancellationToken).ConfigureAwait(false);
             }
         }
     }
 
+    /// <summary>
+    /// Reads the key until the lease is free, and then writes it. Between two reads, waits until the key changes or the
+    /// holder's term ends.
+    /// </summary>
     private async Task<DiststoreLease> ContendAsync(LeaseValue value, CancellationToken cancellationToken)
     {
         KeySignal? signal = null;
@@ -57,11 +62,11 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         {
             while (true)
             {
-                (WriteCondition? condition, TimeSpan wait) = await ReadAsync(value, cancellationToken)
+                (WriteCondition? condition, TimeSpan wait) = await CheckAvailabilityAsync(value, cancellationToken)
                     .ConfigureAwait(false);
                 if (condition is not null)
                 {
-                    if (await WriteAsync(value, condition, cancellationToken).ConfigureAwait(false) is { } lease)
+                    if (await WriteLeaseAsync(value, condition, cancellationToken).ConfigureAwait(false) is { } lease)
                     {
                         return lease;
                     }
@@ -71,7 +76,8 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
                     string position = await client.GetPositionAsync(cancellationToken).ConfigureAwait(false);
                     int signalCount = Interlocked.Increment(ref _signalCount);
 
-                    // The next read shows what changed before this position.
+                    // The signal reports only changes after this position. So the loop reads the key once more before
+                    // it waits. Otherwise it would miss a change between the last read and the position.
                     signal = new KeySignal(client, value.Key, position, time, isWatched: signalCount <= MaxWatches);
                 }
                 else
@@ -90,8 +96,11 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         }
     }
 
-    /// <summary>Returns the condition under which the lease can be written now, or the time to wait.</summary>
-    private async Task<(WriteCondition? Condition, TimeSpan Wait)> ReadAsync(
+    /// <summary>
+    /// Reads the key. If the lease can be taken now, returns the condition for the write that takes it. Otherwise
+    /// returns no condition, and the rest of the holder's term.
+    /// </summary>
+    private async Task<(WriteCondition? Condition, TimeSpan Wait)> CheckAvailabilityAsync(
         LeaseValue value,
         CancellationToken cancellationToken
     )
@@ -115,7 +124,10 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         return (WriteCondition.IfVersion(entry.Version!.Value), Wait: TimeSpan.Zero);
     }
 
-    private async Task<DiststoreLease?> WriteAsync(
+    /// <summary>
+    /// Writes the contender's value. Returns the lease, or null if the key has changed since it was read.
+    /// </summary>
+    private async Task<DiststoreLease?> WriteLeaseAsync(
         LeaseValue value,
         WriteCondition condition,
         CancellationToken cancellationToken
@@ -135,7 +147,8 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         }
         catch (OperationCanceledException)
         {
-            // The write may have been applied. If its value stayed, the next contender would wait for the whole term.
+            // The canceled write may have been applied, so its value is deleted in the background. Otherwise the next
+            // contender would wait for the whole term.
             _ = value.TryDeleteAsync(client, version: null);
             throw;
         }

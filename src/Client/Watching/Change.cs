@@ -9,7 +9,7 @@ public enum ChangeKind
     /// <summary>The key was deleted.</summary>
     Delete = 1,
 
-    /// <summary>No matching key has changed up to this id.</summary>
+    /// <summary>Not a change, but only a newer <see cref="Change.Id"/>: no selected key has changed up to it.</summary>
     Position = 2,
 
     /// <summary>Discard all entries. The current ones follow as puts, up to <see cref="Ready"/>.</summary>
@@ -19,18 +19,19 @@ public enum ChangeKind
     Ready = 4,
 }
 
-/// <summary>A change of a key, or an event of the stream.</summary>
+/// <summary>An item of a watch: a change of a key, or a marker such as <see cref="ChangeKind.Ready"/>.</summary>
 public sealed record Change
 {
     /// <summary>The kind of change.</summary>
     public required ChangeKind Kind { get; init; }
 
     /// <summary>
-    /// The id to resume after. Null for a <see cref="ChangeKind.Reset"/> and the entries that follow it.
+    /// The resume token: with it as <see cref="WatchOptions.Since"/>, a watch continues after this item. Null for a
+    /// <see cref="ChangeKind.Reset"/> and the entries that follow it.
     /// </summary>
     public string? Id { get; init; }
 
-    /// <summary>The key, or an empty string if the event has none.</summary>
+    /// <summary>The key, or an empty string for a marker.</summary>
     public string Key { get; init; } = "";
 
     /// <summary>The version of the value or of the delete.</summary>

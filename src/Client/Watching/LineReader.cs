@@ -9,8 +9,8 @@ internal sealed class LineReader(Stream stream, int maxBytes)
     private const int InitialBufferBytes = 16 * 1024;
 
     private byte[] _buffer = new byte[InitialBufferBytes];
-    private int _start;
-    private int _end;
+    private int _start; // the offset in the buffer of the first byte that was not returned yet
+    private int _end; // the offset after the last byte that was read from the stream
 
     /// <summary>Returns the next line without its line feed, or null at the end of the stream.</summary>
     /// <exception cref="EndOfStreamException">The stream ends within a line.</exception>
@@ -52,12 +52,15 @@ internal sealed class LineReader(Stream stream, int maxBytes)
         }
     }
 
+    /// <summary>
+    /// Makes room for the next read: moves the incomplete line to the front, and grows a full buffer.
+    /// </summary>
     private void EnsureSpace()
     {
         int buffered = _end - _start;
         if (_start > 0)
         {
-            // Releases the large buffer of a long line.
+            // If a long line has enlarged the buffer and the rest fits a small one, the large buffer is given up.
             bool canShrink = buffered < InitialBufferBytes && _buffer.Length > InitialBufferBytes;
             byte[] target = canShrink ? new byte[InitialBufferBytes] : _buffer;
             _buffer.AsSpan(_start, buffered).CopyTo(target);
@@ -68,6 +71,8 @@ internal sealed class LineReader(Stream stream, int maxBytes)
 
         if (_end == _buffer.Length)
         {
+            // The buffer must be able to exceed maxBytes, so that it holds the longest line with its line feed, and so
+            // that ReadAsync notices a line that is too long.
             Array.Resize(ref _buffer, (int)Math.Min(2L * _buffer.Length, maxBytes + 2L));
         }
     }

@@ -18,6 +18,9 @@ public sealed record WatchOptions
     /// <summary>Indicates whether the watch waits for new changes. If false, it ends after the current ones.</summary>
     public bool Live { get; init; } = true;
 
-    /// <summary>Indicates whether to report <see cref="ChangeKind.Position"/>, to keep an id recent.</summary>
+    /// <summary>
+    /// Indicates whether the watch also returns items of the kind <see cref="ChangeKind.Position"/>. They give the
+    /// caller a recent <see cref="Change.Id"/> to resume after, even if the selected keys do not change.
+    /// </summary>
     public bool ReportPositions { get; init; }
 }

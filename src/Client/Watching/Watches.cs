@@ -3,23 +3,41 @@ using System.Text.Json;
 
 namespace Diststore.Client;
 
-/// <summary>Watches changes across connections.</summary>
+/// <summary>
+/// Reads the change feed. If a connection ends, the watch connects to the next address and resumes after the last
+/// change that it has received. The <see cref="Change.Id"/> of that change is the resume token, here <c>since</c>.
+/// </summary>
 internal sealed class Watches(CallRunner runner, Listings listings, DiststoreClientOptions options)
 {
     private const string Path = "/v1/changes";
-    private const int MaxTimeoutFactor = 1_000; // prevents an overflow
 
+    // The timeout of a connection attempt is multiplied by the attempt's number. This cap prevents an overflow.
+    private const int MaxTimeoutFactor = 1_000;
+
+    /// <summary>The results of reading the next line of a response.</summary>
     private enum LineKind
     {
+        /// <summary>An empty line, which shows that the server is alive.</summary>
         KeepAlive = 0,
+
+        /// <summary>A resume token without a change: no selected key has changed up to it.</summary>
         Position = 1,
+
+        /// <summary>A put or a delete.</summary>
         Change = 2,
+
+        /// <summary>The server no longer has the next changes.</summary>
         Gone = 3,
+
+        /// <summary>No line: the response has ended normally.</summary>
         End = 4,
+
+        /// <summary>No line: the connection has failed, or was silent for too long.</summary>
         Broken = 5,
     }
 
-    private TimeSpan WatchTimeout =>
+    /// <summary>The time without any line from a server after which a watch fails.</summary>
+    private TimeSpan MaxSilence =>
         options.WatchTimeout == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue : options.WatchTimeout;
 
     public async IAsyncEnumerable<Change> WatchAsync(
@@ -29,16 +47,16 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     {
         string query = Query(watch);
         string? since = watch.Since;
-        int address = runner.Endpoints.Current;
-        long lastReceived = runner.Time.GetTimestamp();
+        int addressIndex = runner.Endpoints.Current;
+        long lastLineAt = runner.Time.GetTimestamp();
         for (int attempt = 1; ; attempt++)
         {
-            Attempt<Connection> connecting = await ConnectAsync(query, since, address, attempt, cancellationToken)
+            Attempt<Connection> connectAttempt = await ConnectAsync(query, since, addressIndex, attempt, cancellationToken)
                 .ConfigureAwait(false);
-            Failure? failure = connecting.Failure;
-            if (connecting.Result.IsResult)
+            Failure? failure = connectAttempt.Failure;
+            if (connectAttempt.Result.IsResult)
             {
-                Connection connection = connecting.Result.Value;
+                Connection connection = connectAttempt.Result.Value;
                 await using var _ = connection.ConfigureAwait(false);
                 while (true)
                 {
@@ -71,23 +89,27 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                     }
 
                     // This comes after the yield, so that the time that the caller takes does not count as silence.
-                    lastReceived = runner.Time.GetTimestamp();
+                    lastLineAt = runner.Time.GetTimestamp();
                 }
             }
 
-            address = runner.Endpoints.MoveOn(address);
+            addressIndex = runner.Endpoints.MoveOn(addressIndex);
+            // attempt is 0 if this connection has delivered a line. The delay is then that after a first failure.
             TimeSpan delay = runner.Backoff.GetDelay(Math.Max(attempt, 1), runner.Endpoints.Count, failure?.RetryAfter);
-            TimeSpan silence = runner.Time.GetElapsedTime(lastReceived) + delay;
-            if (silence >= WatchTimeout)
+            TimeSpan silence = runner.Time.GetElapsedTime(lastLineAt) + delay;
+            if (silence >= MaxSilence)
             {
-                throw SilenceError(silence, failure, runner.Endpoints[address], attempt);
+                throw SilenceError(silence, failure, runner.Endpoints[addressIndex], attempt);
             }
 
             await Task.Delay(delay, runner.Time, cancellationToken).ConfigureAwait(false);
         }
     }
 
-    /// <summary>Streams the current entries, then changes. Starts over if the position is lost.</summary>
+    /// <summary>
+    /// Streams the current entries, then changes. If the server no longer has the next changes, starts over with the
+    /// current entries.
+    /// </summary>
     public async IAsyncEnumerable<Change> FollowAsync(
         WatchOptions watch,
         [EnumeratorCancellation] CancellationToken cancellationToken
@@ -109,7 +131,8 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 do
                 {
                     ListPage<Change> page = await ReadPageAsync(watch, after, cancellationToken).ConfigureAwait(false);
-                    // The changes after the first page's id include all changes made while later pages are read.
+                    // Keeps the resume token of the first page. The changes after it include all those that are made
+                    // while the later pages are read.
                     since ??= page.Id;
                     foreach (Change put in page.Entries)
                     {
@@ -131,7 +154,9 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             }
 
             since = null;
-            TimeSpan delay = runner.Backoff.GetDelay(Math.Max(attempt, 1), addresses: 1, retryAfter: null);
+            // The server no longer has the next changes, so the loop starts over. attempt is 0 if a change has arrived
+            // since the last start. The delay is then that after a first failure.
+            TimeSpan delay = runner.Backoff.GetDelay(Math.Max(attempt, 1), addressCount: 1, retryAfter: null);
             await Task.Delay(delay, runner.Time, cancellationToken).ConfigureAwait(false);
         }
     }
@@ -151,6 +176,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             };
     }
 
+    /// <summary>Returns the query parameters of a watch, each with a leading ampersand.</summary>
     private static string Query(WatchOptions watch)
     {
         Check(watch);
@@ -214,8 +240,8 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         };
 
     /// <summary>
-    /// Reads a page of the current entries. Tries for as long as a watch does, which can be longer than a call may
-    /// take.
+    /// Reads a page of the current entries. While the cluster is unavailable, repeats the call for up to
+    /// <see cref="MaxSilence"/>, which can be longer than the timeout of one call.
     /// </summary>
     private async Task<ListPage<Change>> ReadPageAsync(
         WatchOptions watch,
@@ -224,7 +250,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     )
     {
         long started = runner.Time.GetTimestamp();
-        TimeSpan remaining = WatchTimeout;
+        TimeSpan remaining = MaxSilence;
         int attempts = 0;
         while (true)
         {
@@ -238,7 +264,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 attempts += e.Attempts;
                 TimeSpan delay = runner.Backoff.GetDelay(attempts, runner.Endpoints.Count, e.Failure?.RetryAfter);
                 TimeSpan silence = runner.Time.GetElapsedTime(started) + delay;
-                remaining = WatchTimeout - silence;
+                remaining = MaxSilence - silence;
                 if (remaining < Backoff.Min)
                 {
                     throw SilenceError(silence, e.Failure, e.Address, attempts);
@@ -252,14 +278,14 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     private async Task<Attempt<Connection>> ConnectAsync(
         string query,
         string? since,
-        int address,
+        int addressIndex,
         int attempt,
         CancellationToken cancellationToken
     )
     {
-        // The limit grows with each attempt, because all addresses may be slow for the same reason.
+        // The time limit grows with each attempt. Otherwise no attempt would succeed while all servers are slow.
         long grownTicks = options.AttemptTimeout.Ticks * Math.Clamp(attempt, 1, MaxTimeoutFactor);
-        TimeSpan limit = TimeSpan.FromTicks(Math.Min(options.Timeout.Ticks, grownTicks));
+        TimeSpan timeLimit = TimeSpan.FromTicks(Math.Min(options.Timeout.Ticks, grownTicks));
         string parameters = since is null ? query : $"&since={Keys.Escape(since)}{query}";
         string target = parameters.Length == 0 ? Path : $"{Path}?{parameters.TrimStart('&')}";
         Call call = new Call("watch", HttpMethod.Get, target, RetryCondition.Always).WithHeader(
@@ -269,17 +295,17 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
 
         ClientInstruments.Operation operation = runner.Start(call);
         Attempt<Connection> result = await runner
-            .TryAsync(call, new CallBearerToken(), address, limit, ParseAsync, cancellationToken)
+            .TryAsync(call, new CallBearerToken(), addressIndex, timeLimit, ParseAsync, cancellationToken)
             .ConfigureAwait(false);
         Failure? failure = result.Failure;
-        operation.Ended(runner.Endpoints[address], result.Status, failure?.ErrorType, failure?.Text);
+        operation.Ended(runner.Endpoints[addressIndex], result.Status, failure?.ErrorType, failure?.Text);
         if (failure?.Kind is FailureKind.NotEvaluated or FailureKind.RejectedByPrimary)
         {
-            string message = $"The watch at {runner.Endpoints[address]} was rejected: {failure.Text}";
+            string message = $"The watch at {runner.Endpoints[addressIndex]} was rejected: {failure.Text}";
             throw new DiststoreRequestException(message, failure.Cause)
             {
                 Failure = failure,
-                Address = runner.Endpoints[address],
+                Address = runner.Endpoints[addressIndex],
                 Attempts = 1,
             };
         }
@@ -289,7 +315,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         async ValueTask<ParsedResponse<Connection>> ParseAsync(
             ServerResponse response,
             Problem? problem,
-            CancellationToken token
+            CancellationToken attemptCancellation
         )
         {
             if (problem?.Code == DiststoreProblem.Gone)
@@ -304,7 +330,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 return ParsedResponse<Connection>.None;
             }
 
-            Stream body = await response.OpenAsync(token).ConfigureAwait(false);
+            Stream body = await response.OpenAsync(attemptCancellation).ConfigureAwait(false);
             var stream = new TimedStream(body, options.WatchIdleTimeout, runner.Time);
             return new(new Connection(stream, new LineReader(stream, options.MaxChangeBytes), response));
         }
@@ -316,6 +342,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     /// <summary>A response that is read line by line.</summary>
     private sealed class Connection(Stream stream, LineReader lines, ServerResponse response) : IAsyncDisposable
     {
+        /// <summary>Reads the next line. <paramref name="since"/> is used only in the message of an error.</summary>
         public async ValueTask<Line> NextAsync(string? since, CancellationToken cancellationToken)
         {
             try
@@ -338,6 +365,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             }
             catch (Exception e) when (e is not OperationCanceledException)
             {
+                // The caller has canceled the watch. A canceled read can fail with any exception.
                 throw new OperationCanceledException("The operation was canceled.", e, cancellationToken);
             }
         }

@@ -8,12 +8,12 @@ internal sealed class BorrowedStreamContent : HttpContent
 {
     private const int BufferBytes = 64 * 1024;
 
-    private readonly Stream _stream;
-    private readonly long? _start; // null if the stream cannot seek
+    private readonly Stream _source;
+    private readonly long? _start; // the offset from which each attempt reads; null if the stream cannot seek
 
     public BorrowedStreamContent(Stream stream, long? start, MediaTypeHeaderValue contentType)
     {
-        _stream = stream;
+        _source = stream;
         _start = start;
         Headers.ContentType = contentType;
     }
@@ -29,15 +29,15 @@ internal sealed class BorrowedStreamContent : HttpContent
     {
         if (_start is { } start)
         {
-            _stream.Position = start;
+            _source.Position = start;
         }
 
-        return _stream.CopyToAsync(stream, BufferBytes, cancellationToken);
+        return _source.CopyToAsync(stream, BufferBytes, cancellationToken);
     }
 
     protected override bool TryComputeLength(out long length)
     {
-        length = _start is { } start ? _stream.Length - start : 0;
+        length = _start is { } start ? _source.Length - start : 0;
         return _start is not null;
     }
 }

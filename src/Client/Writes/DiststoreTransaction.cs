@@ -78,8 +78,8 @@ public sealed class DiststoreTransaction
     public DiststoreTransaction Touch(string key, Expiry expiry) =>
         AddOperation(key, new OperationBody(Touch: key, Ttl: expiry == Expiry.Never ? "none" : null), expiry);
 
-    // The same transaction must give the same bytes, because the server compares the bodies of requests with the same
-    // idempotency key.
+    // The same transaction must always serialize to the same JSON. If two requests have the same idempotency key but
+    // different bodies, the server refuses the second one.
     internal byte[] ToJson()
     {
         if (_conditions.Count + _operations.Count == 0)
@@ -101,6 +101,7 @@ public sealed class DiststoreTransaction
     {
         if (expiry.Seconds is { } seconds)
         {
+            // Parses the text, because the JSON must have the time to live as a number.
             operation = operation with { Ttl = decimal.Parse(seconds, CultureInfo.InvariantCulture) };
         }
 
@@ -108,17 +109,20 @@ public sealed class DiststoreTransaction
         return this;
     }
 
-    private static void Add<T>(List<T> parts, int max, HashSet<string> keys, string key, T part)
+    /// <summary>
+    /// Adds a condition or an operation to its list. Throws if the list is full, or already has the key.
+    /// </summary>
+    private static void Add<T>(List<T> items, int maxItems, HashSet<string> usedKeys, string key, T item)
     {
         Keys.Check(key);
-        if (parts.Count == max)
+        if (items.Count == maxItems)
         {
             throw new InvalidOperationException(
                 $"A transaction can have at most {MaxConditions} conditions and {MaxOperations} operations."
             );
         }
 
-        if (!keys.Add(key))
+        if (!usedKeys.Add(key))
         {
             throw new ArgumentException(
                 $"The transaction already has a condition or an operation of this kind for the key '{key}'.",
@@ -126,6 +130,6 @@ public sealed class DiststoreTransaction
             );
         }
 
-        parts.Add(part);
+        items.Add(item);
     }
 }

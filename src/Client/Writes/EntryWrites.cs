@@ -19,7 +19,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         string target = EntryReads.KeyPath + Keys.ToSegment(key) + ExpiryQuery(expiry);
         Call call = CreateCall("put", HttpMethod.Put, target, options, content, hasSingleUseBody, isLongRunning)
             .WithCondition(options?.Condition);
-        return RunAsync(call, SuccessStatus, cancellationToken);
+        return RunWriteAsync(call, SuccessStatus, cancellationToken);
 
         static WriteStatus? SuccessStatus(ServerResponse response) =>
             response.Status switch
@@ -34,7 +34,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     {
         Call call = CreateCall("delete", HttpMethod.Delete, EntryReads.KeyPath + Keys.ToSegment(key), options)
             .WithCondition(options?.Condition);
-        return RunAsync(
+        return RunWriteAsync(
             call,
             static response => response.Status == 204 ? WriteStatus.Deleted : null,
             cancellationToken
@@ -48,10 +48,11 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         CancellationToken cancellationToken
     )
     {
+        // A touch must name the new expiry, so "never" has a parameter here. In a put it has none.
         string query = expiry == Expiry.Never ? "?ttl=none" : ExpiryQuery(expiry);
         Call call = CreateCall("touch", HttpMethod.Patch, EntryReads.KeyPath + Keys.ToSegment(key) + query, options)
             .WithCondition(options?.Condition);
-        return RunAsync(
+        return RunWriteAsync(
             call,
             static response => response.Status == 204 ? WriteStatus.Touched : null,
             cancellationToken
@@ -65,10 +66,10 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         CancellationToken cancellationToken
     )
     {
-        string timeToLive = options?.ExpiryIfCreated is { } given ? $"&ttl={Expiry.After(given).Seconds}" : "";
+        string ttlQuery = options?.ExpiryIfCreated is { } given ? $"&ttl={Expiry.After(given).Seconds}" : "";
         string target = string.Create(
             CultureInfo.InvariantCulture,
-            $"{EntryReads.KeyPath}{Keys.ToSegment(key)}?add={by}{timeToLive}"
+            $"{EntryReads.KeyPath}{Keys.ToSegment(key)}?add={by}{ttlQuery}"
         );
         Call call = CreateCall("add", HttpMethod.Post, target, options).WithCondition(options?.Condition);
         return runner.RunAsync(call, ParseIncrementAsync, cancellationToken);
@@ -85,18 +86,21 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         return runner.RunAsync(call, ParseTransactionAsync, cancellationToken);
     }
 
-    /// <summary>Deletes all keys with a prefix, or all keys. This route supports no idempotency key.</summary>
+    /// <summary>
+    /// Deletes all keys with a prefix, or all keys if the prefix is null, and returns their number. The server deletes
+    /// one batch per request. It accepts no idempotency key here, so a request with an unknown outcome is not retried.
+    /// </summary>
     public async Task<long> DeletePrefixAsync(string? prefix, CancellationToken cancellationToken)
     {
         string target = prefix is null ? "/v1/kv?all=yes" : $"/v1/kv?prefix={Keys.Escape(prefix)}";
         var call = new Call("delete_prefix", HttpMethod.Delete, target, RetryCondition.IfNothingDone);
         long deleted = 0;
-        DeleteResponse page;
+        DeleteResponse batch;
         do
         {
-            page = await runner.RunAsync(call, ParseDeletePrefixAsync, cancellationToken).ConfigureAwait(false);
-            deleted += page.Deleted;
-        } while (page.More);
+            batch = await runner.RunAsync(call, ParseDeletePrefixAsync, cancellationToken).ConfigureAwait(false);
+            deleted += batch.Deleted;
+        } while (batch.More);
 
         return deleted;
     }
@@ -104,13 +108,13 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     private async ValueTask<ParsedResponse<IncrementResult>> ParseIncrementAsync(
         ServerResponse response,
         Problem? problem,
-        CancellationToken token
+        CancellationToken attemptCancellation
     )
     {
         switch (response.Status)
         {
             case 200:
-                byte[] body = await response.ReadAsync(token).ConfigureAwait(false);
+                byte[] body = await response.ReadAsync(attemptCancellation).ConfigureAwait(false);
                 session?.RecordWrite(response.Sequence);
                 string number = Encoding.ASCII.GetString(body).TrimEnd('\n');
                 var result = new IncrementResult
@@ -135,14 +139,14 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     private async ValueTask<ParsedResponse<TransactionResult>> ParseTransactionAsync(
         ServerResponse response,
         Problem? problem,
-        CancellationToken token
+        CancellationToken attemptCancellation
     )
     {
         switch (response.Status)
         {
             case 200:
                 TransactionResponse body = await response
-                    .ReadJsonAsync(ApiJson.Default.TransactionResponse, token)
+                    .ReadJsonAsync(ApiJson.Default.TransactionResponse, attemptCancellation)
                     .ConfigureAwait(false);
                 session?.RecordWrite(response.Sequence);
                 ApiJson.CheckNoNulls(body.Results);
@@ -179,7 +183,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     private async ValueTask<ParsedResponse<DeleteResponse>> ParseDeletePrefixAsync(
         ServerResponse response,
         Problem? problem,
-        CancellationToken token
+        CancellationToken attemptCancellation
     )
     {
         if (response.Status != 200)
@@ -187,9 +191,9 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
             return ParsedResponse<DeleteResponse>.None;
         }
 
-        DeleteResponse page = await response.ReadJsonAsync(ApiJson.Default.DeleteResponse, token).ConfigureAwait(false);
+        DeleteResponse batch = await response.ReadJsonAsync(ApiJson.Default.DeleteResponse, attemptCancellation).ConfigureAwait(false);
         session?.RecordWrite(response.Sequence);
-        return new(page);
+        return new(batch);
     }
 
     private static string ExpiryQuery(Expiry expiry)
@@ -212,19 +216,20 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         bool isLongRunning = false
     )
     {
-        string? key = IdempotencyKeys.Of(options);
-        bool isGeneratedKey = key is not null && options?.IdempotencyKey is null;
-        RetryCondition retryCondition = key is null ? RetryCondition.IfNothingDone : RetryCondition.WithKey;
+        string? idempotencyKey = IdempotencyKeys.Of(options);
+        bool isGeneratedByClient = idempotencyKey is not null && options?.IdempotencyKey is null;
+        RetryCondition retryCondition = idempotencyKey is null ? RetryCondition.IfNothingDone : RetryCondition.WithKey;
         return new Call(operation, method, target, retryCondition)
         {
             Content = content,
             HasSingleUseBody = hasSingleUseBody,
             IsLongRunning = isLongRunning,
-            IdempotencyKey = key,
+            IdempotencyKey = idempotencyKey,
 
-            // The client cannot retry a single-use body. The key must then last, so that the caller can repeat the
-            // call.
-            HasShortLivedKey = isGeneratedKey && !hasSingleUseBody,
+            // The cluster may soon forget a generated idempotency key, because only this call uses it. A body that can
+            // be sent only once is the exception: the client cannot retry it, so the caller gets the idempotency key in
+            // the exception, and may repeat the call with it later.
+            HasShortLivedKey = isGeneratedByClient && !hasSingleUseBody,
             Timeout = options?.Timeout,
         };
     }
@@ -232,9 +237,13 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     private static OperationResult ToResult(ResultBody result) =>
         new(result.Key, EntryVersion.ParseOrNull(result.Version), result.Number);
 
-    private Task<WriteResult> RunAsync(
+    /// <summary>
+    /// Runs a put, delete or touch. <paramref name="getSuccessStatus"/> returns the outcome that a response stands for
+    /// if the write was applied, and otherwise null.
+    /// </summary>
+    private Task<WriteResult> RunWriteAsync(
         Call call,
-        Func<ServerResponse, WriteStatus?> successStatus,
+        Func<ServerResponse, WriteStatus?> getSuccessStatus,
         CancellationToken cancellationToken
     )
     {
@@ -242,13 +251,13 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
 
         ParsedResponse<WriteResult> Parse(ServerResponse response, Problem? problem)
         {
-            // A proxy may have responded. Only a node knows the outcome.
+            // A response without a node's name comes from a proxy. Its status does not tell the outcome of the write.
             if (!response.IsFromNode)
             {
                 return ParsedResponse<WriteResult>.None;
             }
 
-            WriteStatus? status = successStatus(response) ?? RefusalStatus(problem);
+            WriteStatus? status = getSuccessStatus(response) ?? RefusalStatus(problem);
             if (status is null)
             {
                 return ParsedResponse<WriteResult>.None;

@@ -9,7 +9,9 @@ public enum TransactionStatus
     /// <summary>A condition does not hold. Nothing was applied.</summary>
     ConditionFailed = 1,
 
-    /// <summary>A key does not exist or is not an integer. Nothing was applied.</summary>
+    /// <summary>
+    /// The key of a touch does not exist, or the value of an increment is not an integer. Nothing was applied.
+    /// </summary>
     Conflict = 2,
 }
 
@@ -37,7 +39,7 @@ public sealed record TransactionResult
     /// <summary>The sequence of the transaction's last write, or null if nothing was written.</summary>
     public long? Sequence { get; init; }
 
-    /// <summary>Indicates whether this result was stored by an earlier attempt.</summary>
+    /// <summary>Indicates whether the server repeated the stored result of an earlier attempt of this write.</summary>
     public bool IsReplayed { get; init; }
 
     /// <summary>The name of the node that responded.</summary>

@@ -6,9 +6,10 @@ public abstract record WriteCallOptions : CallOptions
     private protected WriteCallOptions() { }
 
     /// <summary>
-    /// Up to 255 printable ASCII characters that identify the write. If you choose a key, you can repeat the call with
-    /// it after a <see cref="DiststoreOutcomeUnknownException"/>. By default the client makes a new key for each call,
-    /// which is valid only until the call's timeout.
+    /// Up to 255 printable ASCII characters that identify the write, so that the cluster applies it only once. If you
+    /// choose the idempotency key, you can repeat the call with it after a
+    /// <see cref="DiststoreOutcomeUnknownException"/>. By default the client generates an idempotency key for each
+    /// call, which is valid only until the call's timeout.
     /// </summary>
     public string? IdempotencyKey { get; init; }
 
@@ -70,8 +71,10 @@ public sealed record WriteCondition
     /// <summary>The key exists.</summary>
     public static WriteCondition IfExists { get; } = new("If-Match", "*");
 
+    /// <summary>The name of the HTTP header that states the condition.</summary>
     internal string Header { get; }
 
+    /// <summary>The value of that header: an entity tag, or <c>*</c> for any version.</summary>
     internal string Value { get; }
 
     /// <summary>The key has this version.</summary>

@@ -31,13 +31,16 @@ public sealed record WriteResult
     /// <summary>Indicates whether the write was applied.</summary>
     public bool IsApplied => Status is not (WriteStatus.NotFound or WriteStatus.ConditionFailed);
 
-    /// <summary>The written version, or null if none was written or the key was deleted.</summary>
+    /// <summary>The entry's new version, or null if nothing was written or the key was deleted.</summary>
     public EntryVersion? Version { get; init; }
 
-    /// <summary>The sequence for <see cref="ReadOptions.MinSequence"/>, or null if nothing was written.</summary>
+    /// <summary>
+    /// The sequence of the write in the log, or null if nothing was written. A read with it as
+    /// <see cref="ReadOptions.MinSequence"/> shows the write.
+    /// </summary>
     public long? Sequence { get; init; }
 
-    /// <summary>Indicates whether this result was stored by an earlier attempt.</summary>
+    /// <summary>Indicates whether the server repeated the stored result of an earlier attempt of this write.</summary>
     public bool IsReplayed { get; init; }
 
     /// <summary>The name of the node that responded.</summary>
@@ -87,7 +90,7 @@ public sealed record IncrementResult
     /// <summary>The sequence of the write, or null if nothing was written.</summary>
     public long? Sequence { get; init; }
 
-    /// <summary>Indicates whether this result was stored by an earlier attempt.</summary>
+    /// <summary>Indicates whether the server repeated the stored result of an earlier attempt of this write.</summary>
     public bool IsReplayed { get; init; }
 
     /// <summary>The name of the node that responded.</summary>

@@ -4,8 +4,9 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Caching;
 
 /// <summary>
-/// Holds copies in memory. Their total size is limited, and each copy expires after a limited time. Reads are
-/// thread-safe, take no lock and allocate nothing. Callers must serialize writes.
+/// Holds copies in memory. Their total size is limited. A copy expires after the table's maximum lifetime for copies,
+/// or earlier if its entry has a shorter time to live. Reads are thread-safe, take no lock and allocate nothing.
+/// Callers must serialize writes.
 /// </summary>
 internal sealed class CacheTable
 {
@@ -14,11 +15,13 @@ internal sealed class CacheTable
     private readonly SieveTable<Copy> _copies;
     private readonly TimeProvider _time;
     private readonly long _maxBytes;
-    private readonly long _timeToLive; // in timestamps of the clock
+    private readonly long _maxCopyLifetime; // in timestamp units of the clock
 
     /// <summary>Creates an empty table.</summary>
     /// <param name="maxBytes">The limit for the sum of <see cref="Entry.SizeBytes"/>.</param>
-    /// <param name="timeToLive">How long a copy is served; at most about 30 years.</param>
+    /// <param name="timeToLive">
+    /// The maximum lifetime of a copy, whether or not its entry expires; at most about 30 years.
+    /// </param>
     /// <param name="time">The clock. The table reads its timestamps, never its wall clock.</param>
     public CacheTable(long maxBytes, TimeSpan timeToLive, TimeProvider time)
     {
@@ -27,7 +30,7 @@ internal sealed class CacheTable
         _copies = new SieveTable<Copy>(maxBytes);
         _maxBytes = maxBytes;
         _time = time;
-        _timeToLive = ToTimestampUnits(timeToLive);
+        _maxCopyLifetime = ToTimestampUnits(timeToLive);
     }
 
     /// <summary>The number of copies, including expired ones that still take memory. Thread-safe.</summary>
@@ -47,7 +50,8 @@ internal sealed class CacheTable
     }
 
     /// <summary>
-    /// Returns whether there is a copy that has not expired. Does not count as a read of the copy. Thread-safe.
+    /// Returns whether there is a copy that has not expired. Unlike <see cref="TryGet"/>, it does not protect the copy
+    /// from eviction. Thread-safe.
     /// </summary>
     public bool Contains(string key) => _copies.TryGet(key, out Copy? copy) && _time.GetTimestamp() < copy.ExpiresAt;
 
@@ -101,8 +105,8 @@ internal sealed class CacheTable
         }
 
         long now = _time.GetTimestamp();
-        long entryExpiresAt = ExpiryOf(entry, timeToLive, now);
-        long copyExpiresAt = Math.Min(now + _timeToLive, entryExpiresAt);
+        long entryExpiresAt = EntryExpiryOf(entry, timeToLive, now);
+        long copyExpiresAt = Math.Min(now + _maxCopyLifetime, entryExpiresAt);
         _copies.Set(new Copy(entry, copyExpiresAt, entryExpiresAt));
         return true;
     }
@@ -119,8 +123,8 @@ internal sealed class CacheTable
     }
 
     /// <summary>
-    /// Removes expired copies, beginning with the oldest. Stops at the first copy that has not expired. So a newer copy
-    /// with a short time to live can stay in memory after it has expired.
+    /// Removes expired copies, in the order in which they were added. Stops at the first copy that has not expired. So
+    /// a later copy with a short time to live can stay in memory after it has expired.
     /// </summary>
     public void DropExpired()
     {
@@ -135,7 +139,7 @@ internal sealed class CacheTable
     public void Clear() => _copies.Clear();
 
     // Returns the timestamp at which the entry itself expires.
-    private long ExpiryOf(Entry entry, TimeSpan? timeToLive, long now)
+    private long EntryExpiryOf(Entry entry, TimeSpan? timeToLive, long now)
     {
         if (timeToLive is { } remaining)
         {
@@ -147,8 +151,9 @@ internal sealed class CacheTable
             return Never;
         }
 
-        // The entry expires at an unknown time, so readers get the time to live of the copy.
-        return now + _timeToLive;
+        // The entry expires, but the caller does not know when by this process' clock. So the end of the copy's
+        // lifetime stands in for the entry's expiry.
+        return now + _maxCopyLifetime;
     }
 
     // Returns at most half of long.MaxValue, so that adding it to a timestamp never overflows.
@@ -157,9 +162,11 @@ internal sealed class CacheTable
 
     private sealed class Copy(Entry entry, long expiresAt, long entryExpiresAt) : SieveSlot(entry)
     {
+        // The timestamp of this process from which the copy is no longer served. Never later than EntryExpiresAt.
         public readonly long ExpiresAt = expiresAt;
 
-        // A timestamp of this process. Entry.ExpiresAt cannot be used here, because it refers to the primary's clock.
+        // The timestamp of this process at which the entry itself expires, or Never. Entry.ExpiresAt cannot be used
+        // here, because it refers to the primary's clock.
         public readonly long EntryExpiresAt = entryExpiresAt;
     }
 }

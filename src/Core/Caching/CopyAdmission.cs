@@ -5,10 +5,10 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Caching;
 
 /// <summary>
-/// Decides which entries may be kept as copies, and removes copies that have changed. It knows all changes through
-/// <see cref="CompleteThrough"/> and remembers the latest ones. An entry that was current at that position may be kept.
-/// An entry that was current earlier may be kept only if the remembered changes reach back to it and none of them
-/// changed its key. Callers must serialize all calls.
+/// Decides which entries may be kept as copies, and removes copies that have changed. It has processed all changes
+/// through <see cref="CompleteThrough"/>, and still remembers the latest ones. An entry that was current at that
+/// position or later may be kept. An entry that was current earlier may be kept only if the remembered changes reach
+/// back to it and none of them changed its key. Callers must serialize all calls.
 /// </summary>
 internal sealed class CopyAdmission(CacheTable copies)
 {
@@ -18,12 +18,13 @@ internal sealed class CopyAdmission(CacheTable copies)
     /// <summary>The number of remembered deletes by prefix.</summary>
     internal const int MaxDeletes = 64;
 
-    // The latest version of each key in _changes, including the changes from invalidation datagrams. Otherwise an older
-    // value that arrives after such a datagram would be served until the next poll.
+    // The latest version of each key in _changes, including the changes from invalidation datagrams. Such a datagram
+    // announces a change before a poll reports it. Without its version here, an older value that arrives after the
+    // datagram would be served until the next poll.
     private readonly Dictionary<string, LogPosition> _latestVersions = new(StringComparer.Ordinal);
     private readonly Queue<ChangedKey> _changes = new();
     private readonly Queue<DeletedKeys> _deletes = new();
-    private long _changesSince; // _changes has all changes after this sequence
+    private long _remembersAllAfterSequence; // _changes has every change with a higher sequence
 
     /// <summary>All changes through this position are known; <see langword="null"/> if none are.</summary>
     public LogPosition? CompleteThrough { get; private set; }
@@ -31,7 +32,9 @@ internal sealed class CopyAdmission(CacheTable copies)
     /// <summary>The history id of <see cref="CompleteThrough"/>.</summary>
     public Guid History { get; private set; }
 
-    /// <summary>Keeps an entry that was fetched or written here. Returns false if it may be outdated.</summary>
+    /// <summary>
+    /// Keeps an entry that was fetched or written here. Returns false if its key may have changed since.
+    /// </summary>
     /// <param name="entry">The entry.</param>
     /// <param name="history">The history id of the entry.</param>
     /// <param name="currentAt">The position at which the entry was current.</param>
@@ -81,7 +84,9 @@ internal sealed class CopyAdmission(CacheTable copies)
         _changes.Enqueue(change);
     }
 
-    /// <summary>Records a delete by prefix, to reject older entries that arrive later. Existing copies stay.</summary>
+    /// <summary>
+    /// Records a delete by prefix, to reject older entries that arrive later. The caller removes the existing copies.
+    /// </summary>
     public void OnDeleted(DeletedKeys deleted)
     {
         if (_deletes.Count >= MaxDeletes)
@@ -92,7 +97,10 @@ internal sealed class CopyAdmission(CacheTable copies)
         _deletes.Enqueue(deleted);
     }
 
-    /// <summary>Applies a page of changes. Returns true if all copies were removed.</summary>
+    /// <summary>
+    /// Removes the copies that a page of changes names, and moves <see cref="CompleteThrough"/> to the end of the page.
+    /// If the page does not continue the known changes, removes all copies instead. Returns true only in that case.
+    /// </summary>
     public bool Advance(InvalidationPage page)
     {
         if (page.RequiresReset || page.History != History || CompleteThrough is null)
@@ -100,7 +108,7 @@ internal sealed class CopyAdmission(CacheTable copies)
             Clear();
             History = page.History;
             CompleteThrough = page.Through;
-            _changesSince = page.Through.Sequence;
+            _remembersAllAfterSequence = page.Through.Sequence;
             return true;
         }
 
@@ -123,7 +131,8 @@ internal sealed class CopyAdmission(CacheTable copies)
         CompleteThrough = null;
     }
 
-    // Returns true if every change between the position and CompleteThrough is still remembered.
+    // Returns true if every change between the position and CompleteThrough is still remembered. If the position is not
+    // before CompleteThrough, there are no such changes.
     private bool KnowsChangesAfter(LogPosition position)
     {
         if (CompleteThrough is not { } through)
@@ -131,13 +140,14 @@ internal sealed class CopyAdmission(CacheTable copies)
             return false;
         }
 
-        return position.Sequence >= through.Sequence || position.Sequence >= _changesSince;
+        return position.Sequence >= through.Sequence || position.Sequence >= _remembersAllAfterSequence;
     }
 
     private void RemoveOldestChange()
     {
         ChangedKey oldest = _changes.Dequeue();
-        _changesSince = Math.Max(_changesSince, oldest.Version.Sequence);
+        _remembersAllAfterSequence = Math.Max(_remembersAllAfterSequence, oldest.Version.Sequence);
+        // If the key has changed again since, its newer change is still in _changes and needs the version.
         if (_latestVersions.GetValueOrDefault(oldest.Key) == oldest.Version)
         {
             _latestVersions.Remove(oldest.Key);

@@ -9,8 +9,9 @@ namespace Diststore.Core.Caching;
 /// fetches the changes from an upstream: a node polls the primary, and a gateway polls any node. Thread-safe; reads
 /// take no lock.
 /// <para>
-/// A reader reads the freshness before it reads the value. A writer removes changed copies before it raises the
-/// freshness. Therefore a value is never older than reported.
+/// The freshness is the time at which the copies were last known to be current. <see cref="Find"/> reads it before it
+/// reads the value. <see cref="Advance"/> removes changed copies before it moves that time forward. Therefore a value
+/// is never older than reported.
 /// </para>
 /// </summary>
 internal sealed class LocalCache
@@ -34,7 +35,7 @@ internal sealed class LocalCache
         _admission = new CopyAdmission(_table);
     }
 
-    /// <summary>The position and the freshness of the copies.</summary>
+    /// <summary>The log position through which the copies are current, and as of which time.</summary>
     public CopyState CurrentState => _state;
 
     /// <summary>The number of copies.</summary>
@@ -66,18 +67,19 @@ internal sealed class LocalCache
 
     /// <summary>
     /// Applies a response of the upstream. Ignores it if another response has advanced the copies since the request.
-    /// Only a complete page makes the copies fresher.
+    /// Only a page that reaches the upstream's latest change (<see cref="InvalidationPage.IsComplete"/>) makes the
+    /// copies fresher.
     /// </summary>
-    /// <param name="requested">The value of <see cref="CurrentState"/> when the request was sent.</param>
+    /// <param name="stateAtRequest">The value of <see cref="CurrentState"/> when the request was sent.</param>
     /// <param name="page">The changes.</param>
     /// <param name="sent">
     /// When the request was sent. The copies are then current as of that time, minus the page's age.
     /// </param>
-    public AdvanceResult Advance(CopyState requested, InvalidationPage page, FreshnessTimestamp sent)
+    public AdvanceResult Advance(CopyState stateAtRequest, InvalidationPage page, FreshnessTimestamp sent)
     {
         lock (_lock)
         {
-            if (_state.CompleteThrough != requested.CompleteThrough || _state.History != requested.History)
+            if (_state.CompleteThrough != stateAtRequest.CompleteThrough || _state.History != stateAtRequest.History)
             {
                 return AdvanceResult.Ignored;
             }
@@ -104,21 +106,23 @@ internal sealed class LocalCache
     }
 
     /// <summary>
-    /// Removes older copies after this process has deleted keys by prefix. If the copies are already current through
-    /// <paramref name="last"/>, the poller has removed them, and no scan is needed.
+    /// Removes the copies of the keys that this process has deleted by prefix. <paramref name="lastDelete"/> is the log
+    /// position that includes all these deletes. If the copies are already current through it, the poller has removed
+    /// them, and no scan is needed.
     /// </summary>
-    public async Task OnDeletedAsync(DeletedKeys deleted, LogPosition last)
+    public async Task OnDeletedAsync(DeletedKeys deleted, LogPosition lastDelete)
     {
         lock (_lock)
         {
             _admission.OnDeleted(deleted);
-            if (_state.CompleteThrough >= last)
+            if (_state.CompleteThrough >= lastDelete)
             {
                 return;
             }
         }
 
-        var afterDelete = new LogPosition(deleted.DeletedThrough.Epoch, deleted.DeletedThrough.Sequence + 1);
+        // DropOlderThan keeps a copy with exactly the given version, but a copy at DeletedThrough must go too.
+        var oldestSurvivingVersion = new LogPosition(deleted.DeletedThrough.Epoch, deleted.DeletedThrough.Sequence + 1);
         int checkedKeys = 0;
         foreach (string key in _table.Keys)
         {
@@ -126,7 +130,7 @@ internal sealed class LocalCache
             {
                 lock (_lock)
                 {
-                    _table.DropOlderThan(key, afterDelete);
+                    _table.DropOlderThan(key, oldestSurvivingVersion);
                 }
             }
 
@@ -156,7 +160,10 @@ internal sealed class LocalCache
         }
     }
 
-    /// <summary>Replaces copies after a transaction of this process was acknowledged.</summary>
+    /// <summary>
+    /// Updates the copies of the keys that a transaction of this process has written, if it was acknowledged. A key
+    /// gets a copy of its new value if this process knows that value. Otherwise it loses its copy.
+    /// </summary>
     /// <param name="transaction">The transaction.</param>
     /// <param name="result">Its result.</param>
     /// <param name="elapsed">The time since it was sent. It reduces the remaining time to live.</param>
@@ -192,7 +199,8 @@ internal sealed class LocalCache
     /// <summary>
     /// Checks an entry that a gateway has fetched from a node. Returns <see langword="null"/> if the gateway can serve
     /// it, otherwise the maximum age for a second fetch. The entry can be too old, because the node's staleness bound
-    /// can be longer than <paramref name="bound"/>. It can also be outdated by a change that this cache already knows.
+    /// can be longer than <paramref name="bound"/>, the gateway's limit for this read. This cache can also know a newer
+    /// change of the key already. The second fetch then accepts no age at all.
     /// </summary>
     public TimeSpan? MaxAgeForRefetch(in ReadResult result, TimeSpan bound)
     {
@@ -231,7 +239,8 @@ internal sealed class LocalCache
     // Caches the value of an acknowledged write, if this process knows the resulting entry.
     private bool TryAddWritten(Write write, LogPosition version, in WriteResult result, TimeSpan elapsed)
     {
-        // A replayed write may be old, so its remaining time to live is unknown.
+        // A replay is the stored outcome of an earlier attempt. That attempt may be long ago, so the entry's remaining
+        // time to live is unknown.
         if (result.IsReplay)
         {
             return false;
@@ -266,7 +275,7 @@ internal sealed class LocalCache
         Reset = 2,
     }
 
-    /// <summary>The position and the freshness of the copies.</summary>
+    /// <summary>The log position through which the copies are current, and as of which time.</summary>
     /// <param name="History">The history id of the position.</param>
     /// <param name="CompleteThrough">
     /// All changes through this position are known; <see langword="null"/> if none are.

@@ -8,7 +8,9 @@ namespace Diststore.Core.Caching;
 /// <param name="Age">The time since the data was last known to be current.</param>
 /// <param name="CompleteThrough">The log position through which the data contains all writes.</param>
 /// <param name="History">The history id of the data.</param>
-/// <param name="RemainingTimeToLive">A lower bound of the entry's remaining time to live, if it expires.</param>
+/// <param name="RemainingTimeToLive">
+/// A lower bound of the entry's remaining time to live, if it expires.
+/// </param>
 /// <param name="IsExpiryUnknown">
 /// True if the entry has an expiry time, but there is no estimate of the primary's clock.
 /// </param>
@@ -22,14 +24,17 @@ internal readonly record struct LookupResult(
     bool IsExpiryUnknown = false
 )
 {
-    /// <summary>Returns whether the entry is fresh enough for a read, given the node's default limit.</summary>
-    public bool Satisfies(in ReadOptions options, TimeSpan bound) =>
-        Entry is not null && Age <= options.EffectiveBound(bound) && CompleteThrough.Sequence >= options.MinSequence;
+    /// <summary>Returns whether the entry is fresh enough for a read, given the process' staleness bound.</summary>
+    public bool Satisfies(in ReadOptions options, TimeSpan stalenessBound) =>
+        Entry is not null && Age <= options.EffectiveBound(stalenessBound) && CompleteThrough.Sequence >= options.MinSequence;
 
-    /// <summary>Returns the result of a read that this process answers; <see langword="null"/> if it cannot.</summary>
-    public ReadResult? ToResult(in ReadOptions options, TimeSpan bound, string name)
+    /// <summary>
+    /// Returns the result of a read that this process, <paramref name="processName"/>, answers. Returns
+    /// <see langword="null"/> if there is no entry, or if it is not fresh enough.
+    /// </summary>
+    public ReadResult? ToResult(in ReadOptions options, TimeSpan stalenessBound, string processName)
     {
-        if (!Satisfies(options, bound))
+        if (!Satisfies(options, stalenessBound))
         {
             return null;
         }
@@ -38,7 +43,7 @@ internal readonly record struct LookupResult(
         return new ReadResult(
             ReadOutcome.Found,
             Entry,
-            name,
+            processName,
             Age: Age,
             RemainingTimeToLive: RemainingTimeToLive,
             Origin: origin

@@ -19,15 +19,16 @@ internal enum ReadSourceKind
 }
 
 /// <summary>
-/// A snapshot of the source of local reads, and of its freshness. Thread-safe. A reader reads this snapshot before it
-/// reads the value. The node scheduler removes outdated data before it publishes the next snapshot. Therefore a value
-/// is never older than reported.
+/// Describes the data from which a node serves local reads, and its freshness. Immutable, so thread-safe. A reader
+/// takes the current instance before it reads the value. The node scheduler removes stale data before it publishes the
+/// next instance. Therefore a value is never older than reported.
 /// </summary>
 /// <param name="Kind">The source.</param>
 /// <param name="History">The history id of a master's store.</param>
 /// <param name="CurrentAsOf">
 /// The time at which a master's store was last known to be current. It is <see cref="FreshnessTimestamp.Always"/> if no
-/// other node can be promoted. <see cref="LocalCache"/> has the freshness of copies.
+/// other node can become the primary, because every write then goes through this store. <see cref="LocalCache"/> has
+/// the freshness of copies.
 /// </param>
 /// <param name="Clock">An estimate of the primary's clock, for a secondary.</param>
 internal sealed record ReadSource(
@@ -48,8 +49,8 @@ internal sealed record ReadSource(
     public TimeSpan Age(TimeProvider time) => CurrentAsOf.Age(time);
 
     /// <summary>
-    /// Returns the primary's clock or an upper bound of it; <see langword="null"/> if it is unknown. Entries that
-    /// expire cannot be served without it.
+    /// Returns the current time on the primary's clock: exact on the primary, an upper bound on the secondary;
+    /// <see langword="null"/> if it is unknown. Entries that expire cannot be served without it.
     /// </summary>
     public DateTimeOffset? PrimaryNow(TimeProvider time) =>
         Kind == ReadSourceKind.StoreAsPrimary ? time.GetUtcNow() : Clock?.UpperBound(time);

@@ -10,19 +10,22 @@ namespace Diststore.Core.Caching;
 /// </summary>
 internal sealed class RecentChanges
 {
-    /// <summary>The maximum number of changes in memory. Older ones must be read from the change index.</summary>
+    /// <summary>
+    /// The maximum number of changes in memory. Older ones must be read from the store's change index.
+    /// </summary>
     public const int MaxChanges = 1 << 15;
 
     private const int MaxPageChanges = 4096;
 
-    // A page can exceed this by one key.
+    // The limit for the total length of a page's keys. A page can exceed it by one key.
     private const int MaxPageCharacters = 256 * 1024;
 
-    // Change number n is at _ring[n % MaxChanges].
+    // Changes are numbered from 0 as they are added; this number is not their sequence in the log. Change number n is
+    // at _ring[n % MaxChanges].
     private ChangedKey[] _ring = []; // allocated for the first change
     private long _nextNumber; // the number of the next change
     private long _oldestNumber; // the number of the oldest change
-    private long _completeAfter; // all changes after this sequence are here
+    private long _completeAfterSequence; // all changes after this sequence are here
 
     /// <summary>The history id of the changes.</summary>
     public Guid History { get; private set; }
@@ -35,7 +38,7 @@ internal sealed class RecentChanges
     {
         History = history;
         End = position;
-        _completeAfter = position.Sequence;
+        _completeAfterSequence = position.Sequence;
         _oldestNumber = _nextNumber;
     }
 
@@ -64,7 +67,7 @@ internal sealed class RecentChanges
         End = batch.Last;
     }
 
-    /// <summary>Adds the changes of an upstream through a position.</summary>
+    /// <summary>Adds the changes that a poll of the primary has returned, and moves <see cref="End"/>.</summary>
     public void Add(ImmutableArray<ChangedKey> changes, LogPosition through)
     {
         foreach (ChangedKey change in changes)
@@ -76,22 +79,23 @@ internal sealed class RecentChanges
     }
 
     /// <summary>
-    /// Returns the changes after a position of <see cref="History"/>. The page requires a reset if the position is
-    /// <see langword="null"/>, or if its next changes are no longer here.
+    /// Returns the changes after a position of <see cref="History"/>. If the position is <see langword="null"/>, or if
+    /// its next changes are no longer here, the page tells the caller to drop all its copies. <paramref name="age"/> is
+    /// the age of this node's data, which the page passes on.
     /// </summary>
     public InvalidationPage PageAfter(LogPosition? since, TimeSpan age)
     {
-        if (since is not { } position || position.Sequence < _completeAfter)
+        if (since is not { } position || position.Sequence < _completeAfterSequence)
         {
             return new InvalidationPage(History, [], End, IsComplete: true, RequiresReset: true, age);
         }
 
-        long number = FirstAfter(position.Sequence);
+        long number = FirstNumberAfter(position.Sequence);
         ImmutableArray<ChangedKey>.Builder page = ImmutableArray.CreateBuilder<ChangedKey>();
         int characters = 0;
         while (number < _nextNumber && page.Count < MaxPageChanges && characters < MaxPageCharacters)
         {
-            ChangedKey change = At(number);
+            ChangedKey change = ChangeWithNumber(number);
             page.Add(change);
             characters += change.Key.Length;
             number++;
@@ -103,7 +107,7 @@ internal sealed class RecentChanges
             return new InvalidationPage(
                 History,
                 changes,
-                changes[^1].Version,
+                Through: changes[^1].Version,
                 IsComplete: false,
                 RequiresReset: false,
                 age
@@ -124,7 +128,7 @@ internal sealed class RecentChanges
 
         if (_nextNumber - _oldestNumber == MaxChanges)
         {
-            _completeAfter = At(_oldestNumber).Version.Sequence;
+            _completeAfterSequence = ChangeWithNumber(_oldestNumber).Version.Sequence;
             _oldestNumber++;
         }
 
@@ -132,17 +136,17 @@ internal sealed class RecentChanges
         _nextNumber++;
     }
 
-    private ChangedKey At(long number) => _ring[number % MaxChanges];
+    private ChangedKey ChangeWithNumber(long number) => _ring[number % MaxChanges];
 
     // Returns the number of the first change after a sequence, by binary search.
-    private long FirstAfter(long sequence)
+    private long FirstNumberAfter(long sequence)
     {
         long low = _oldestNumber;
         long high = _nextNumber;
         while (low < high)
         {
             long middle = low + ((high - low) / 2);
-            if (At(middle).Version.Sequence > sequence)
+            if (ChangeWithNumber(middle).Version.Sequence > sequence)
             {
                 high = middle;
             }

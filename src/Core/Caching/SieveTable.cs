@@ -5,8 +5,9 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Caching;
 
 /// <summary>
-/// Entries in memory, bounded in bytes. SIEVE (Zhang et al., NSDI 2024) selects the entry to evict: a hand moves from
-/// the oldest entry to the newest, and evicts the first one that was not read since its last visit.
+/// Entries in memory, bounded in bytes. SIEVE (Zhang et al., NSDI 2024) selects the entry to evict: a cursor, the
+/// paper's "hand", moves from the oldest entry to the newest. It evicts the first entry that was not read since the
+/// hand last passed it. Each entry is in a slot, which adds that flag and the links of a list.
 /// <para>Reads are thread-safe and take no lock. Callers must serialize writes.</para>
 /// </summary>
 internal sealed class SieveTable<TSlot>
@@ -37,7 +38,7 @@ internal sealed class SieveTable<TSlot>
     /// <summary>All slots, in no order. Thread-safe.</summary>
     public IEnumerable<TSlot> Slots => _slots.Select(static pair => pair.Value);
 
-    /// <summary>The slot that was added first. Writers only.</summary>
+    /// <summary>The slot that was added first. Callers must serialize this with writes.</summary>
     public TSlot? Oldest => _count == 0 ? null : (TSlot)_sentinel.Newer;
 
     /// <summary>
@@ -91,7 +92,8 @@ internal sealed class SieveTable<TSlot>
         SetTotals(bytes: 0, count: 0);
     }
 
-    // The first round clears all flags, but readers can set them again. After two rounds the hand evicts any entry.
+    // The hand's first round clears WasRead in all slots, but concurrent readers can set it again. So that the search
+    // ends, the hand stops after two rounds and evicts the entry there, even if it was read.
     private void EvictOne()
     {
         int maxSteps = 2 * _count;
@@ -137,7 +139,7 @@ internal sealed class SieveTable<TSlot>
     }
 }
 
-/// <summary>An entry of a <see cref="SieveTable{TSlot}"/>.</summary>
+/// <summary>Holds one entry of a <see cref="SieveTable{TSlot}"/>, as a link of the table's list.</summary>
 internal class SieveSlot
 {
     public readonly Entry Entry;
@@ -152,10 +154,12 @@ internal class SieveSlot
         Older = this;
     }
 
-    /// <summary>Protects the entry from eviction at the next visit of the hand. Thread-safe.</summary>
+    /// <summary>
+    /// Protects the entry from eviction when the table's search for an entry to evict next passes it. Thread-safe.
+    /// </summary>
     public void MarkRead()
     {
-        // A write invalidates the cache line on all other cores, so the flag is written only if it changes.
+        // Writing a field invalidates its CPU cache line on all other cores, so the flag is written only if it changes.
         if (!WasRead)
         {
             WasRead = true;

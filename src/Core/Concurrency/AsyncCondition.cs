@@ -29,6 +29,7 @@ internal sealed class AsyncCondition
         }
 
         // Timeouts are common, and an exception for each would cost more than the work that follows.
+        // SuppressThrowing below avoids that exception.
         Task notified = WaitAsync().WaitAsync(timeout, time, stopping);
         await notified.ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext

@@ -128,7 +128,7 @@ public sealed class ConcurrencyLimiter(
                 _waiting.Remove(waiter);
             }
 
-            // The next caller may be lighter than this one.
+            // This caller may have blocked the queue. The next one can have a smaller weight, and fit now.
             AdmitWaiters();
             return false;
         }

@@ -11,11 +11,11 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
     // After this many tasks, the scheduler releases its thread, so that other nodes in the process can run.
     private const int MaxTasksPerRun = 256;
 
-    // A lent thread has other work, so it returns sooner.
+    // A lent thread (see LendThread) has work of its own, so the scheduler gives it back after fewer tasks.
     private const int MaxTasksOnLentThread = 16;
 
     [ThreadStatic]
-    private static bool _isLent;
+    private static bool _isThreadLent;
 
     private readonly Queue<Task> _queue = new(); // guarded by itself
     private bool _isRunning; // guarded by _queue
@@ -30,8 +30,8 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
     /// </summary>
     public static bool LendThread(bool isLent = true)
     {
-        bool wasLent = _isLent;
-        _isLent = isLent;
+        bool wasLent = _isThreadLent;
+        _isThreadLent = isLent;
         return wasLent;
     }
 
@@ -95,7 +95,7 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
 
     private static bool CanRunOnCurrentThread()
     {
-        if (!_isLent)
+        if (!_isThreadLent)
         {
             return false;
         }
@@ -112,6 +112,7 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
             return false;
         }
 
+        // The thread runs the task itself only if no other work is waiting in the thread pool.
         return ThreadPool.PendingWorkItemCount == 0;
     }
 

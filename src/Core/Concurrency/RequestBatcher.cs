@@ -11,7 +11,10 @@ namespace Diststore.Core.Concurrency;
 /// <typeparam name="TRequest">A request; compared for equality.</typeparam>
 /// <typeparam name="TResponse">A response.</typeparam>
 /// <param name="send">Sends a batch. Returns the responses in the same order; the last ones can be missing.</param>
-/// <param name="rejection">The response if too many batches are waiting, or after the timeout.</param>
+/// <param name="rejection">
+/// The response that a request gets if too many batches are waiting, or if its batch has waited longer than
+/// <paramref name="timeout"/>.
+/// </param>
 /// <param name="timeout">The maximum wait of a batch before it is sent.</param>
 /// <param name="time">The clock.</param>
 public sealed class RequestBatcher<TRequest, TResponse>(
@@ -24,7 +27,7 @@ public sealed class RequestBatcher<TRequest, TResponse>(
 {
     private readonly Lock _lock = new();
     private readonly Queue<Batch> _fullBatches = new(); // guarded by _lock
-    private Batch _openBatch = new(time); // guarded by _lock
+    private Batch _openBatch = new(time); // takes new requests; guarded by _lock
     private int _runningCalls; // guarded by _lock
 
     /// <summary>True if no request is in progress or waiting.</summary>
@@ -93,13 +96,13 @@ public sealed class RequestBatcher<TRequest, TResponse>(
         {
             Task<TResponse[]> call = batch.Age > timeout ? Reject(batch) : StartCall(batch);
 
-            // An exception of the call is not thrown here. Complete passes it to the callers.
+            // An exception of the call is not thrown here. batch.Complete passes it to the callers.
             await ((Task)call).ConfigureAwait(
                 ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
             );
 
-            // Without a scheduler, the callers continue here, before the next batch is sent. Requests that arrive
-            // meanwhile join that batch: fewer and larger calls have a higher throughput.
+            // Callers that have no task scheduler of their own continue inside Complete, before the next batch is sent.
+            // Requests that arrive meanwhile join that next batch: fewer and larger calls have a higher throughput.
             batch.Complete(call);
             batch = TakeNextBatch();
         }
@@ -123,7 +126,7 @@ public sealed class RequestBatcher<TRequest, TResponse>(
         }
     }
 
-    // Returns the next batch to send. If no request is waiting, returns null and frees the slot for another call.
+    // Returns the next batch to send. If no request is waiting, returns null and counts this call as ended.
     private Batch? TakeNextBatch()
     {
         lock (_lock)
@@ -164,6 +167,7 @@ public sealed class RequestBatcher<TRequest, TResponse>(
 
         public Task<TResponse[]> Responses => _responses.Task;
 
+        /// <summary>Adds a request unless an equal one is there. Returns the index of its response.</summary>
         public int Add(TRequest request)
         {
             if (_indexes.Count == 0)
@@ -196,6 +200,9 @@ public static class BatchLimits
     /// <summary>The maximum number of full batches that wait. Further requests are rejected.</summary>
     public const int MaxWaitingBatches = 16;
 
-    /// <summary>The approximate maximum bytes of values in a response. The first value is always included.</summary>
+    /// <summary>
+    /// The approximate limit for the total size of the values in a response, in bytes. The first value is always
+    /// included.
+    /// </summary>
     public const int MaxResponseBytes = 1 << 20;
 }

@@ -7,7 +7,8 @@ namespace Diststore.Core.Concurrency;
 public sealed class RetryLog
 {
     /// <summary>
-    /// The maximum number of logged reasons in an outage. A reason that contains a counter differs each time.
+    /// The maximum number of logged reasons in an outage. Without this limit, a reason whose text contains a counter
+    /// would be new each time, and would be logged at every failure.
     /// </summary>
     public const int MaxReasons = 16;
 

@@ -1,8 +1,9 @@
 namespace Diststore.Core.Concurrency;
 
 /// <summary>
-/// Shares calls among callers with the same key. A key has at most one running call, and one that waits for it. A call
-/// runs on the scheduler of the caller that started it, and must end on its own. Thread-safe.
+/// Shares calls among callers with the same key. A key has at most one running call, and one next call, which starts
+/// when the running one has ended. A call runs on the scheduler of the caller that started it, and must end on its own.
+/// Thread-safe.
 /// </summary>
 internal class SingleFlight<TKey, T>
     where TKey : notnull
@@ -10,7 +11,7 @@ internal class SingleFlight<TKey, T>
     private readonly Dictionary<TKey, Calls> _calls = []; // guarded by itself
 
     /// <summary>Joins the running call, or starts one.</summary>
-    /// <param name="key">The key.</param>
+    /// <param name="key">Identifies the calls that can be shared.</param>
     /// <param name="call">Starts a call.</param>
     /// <param name="isJoined">True if the call began earlier. Its result can then be older than this request.</param>
     public Task<T> JoinAsync(TKey key, Func<Task<T>> call, out bool isJoined)
@@ -29,13 +30,14 @@ internal class SingleFlight<TKey, T>
         }
     }
 
-    /// <summary>Returns the result of a call that begins now or later.</summary>
+    /// <summary>Returns the result of a call that begins now or later. It never joins a running call.</summary>
     public Task<T> NextAsync(TKey key, Func<Task<T>> call)
     {
         lock (_calls)
         {
             if (!_calls.TryGetValue(key, out Calls calls))
             {
+                // No call is running, so this starts one.
                 return JoinAsync(key, call, out _);
             }
 
@@ -52,8 +54,8 @@ internal class SingleFlight<TKey, T>
 
     private async Task<T> RunAsync(TKey key, Func<Task<T>> call, Task? previous)
     {
-        // Always yields. Otherwise the call could end before it is in the dictionary. A failure of the previous call
-        // goes to its own callers.
+        // Always yields. Otherwise the call could end before it is in _calls. A failure of the previous call is ignored
+        // here, because the callers of that call get it.
         previous ??= Task.CompletedTask;
         await previous.ConfigureAwait(
             ConfigureAwaitOptions.ForceYielding

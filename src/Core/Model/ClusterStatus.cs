@@ -36,14 +36,14 @@ public static class NodeRoles
 
 /// <summary>The state of one live node.</summary>
 /// <param name="Name">Its name.</param>
-/// <param name="Role">Its role in the newest view that it, or the answering node, knows.</param>
-/// <param name="Reachable">True if it answered. If not, the numbers are zero.</param>
+/// <param name="Role">Its role in the newest view known to it or to the node that collected this status.</param>
+/// <param name="Reachable">True if it answered. If not, its key count, positions and epoch are zero.</param>
 /// <param name="Keys">The number of keys that it holds, as a master, as copies, or local-only.</param>
 /// <param name="Applied">The last position that its reads include.</param>
 /// <param name="Last">The end of its log.</param>
 /// <param name="Epoch">The highest epoch that it has seen.</param>
 /// <param name="Url">The URL of its HTTP API.</param>
-/// <param name="Version">Its release.</param>
+/// <param name="Version">The version of its software.</param>
 /// <param name="RequiresToken">True if its HTTP API requires a bearer token.</param>
 [GenerateSerializer, Immutable, Alias("diststore.nodestatus")]
 public sealed record NodeStatus(
@@ -61,7 +61,7 @@ public sealed record NodeStatus(
 
 /// <summary>A missing master that the cluster waits for: one in sync, or one with a restart reservation.</summary>
 /// <param name="Name">Its name.</param>
-/// <param name="Since">When the answering node first missed it, by that node's clock.</param>
+/// <param name="Since">When the node that collected this status first missed it, by that node's clock.</param>
 /// <param name="IsInMaintenance">True if an operator announced that it stops for a while.</param>
 [GenerateSerializer, Immutable, Alias("diststore.missingmaster")]
 public sealed record MissingMaster(
@@ -105,7 +105,7 @@ public sealed record DownNode([property: Id(0)] string Name, [property: Id(1)] D
 /// The number of changes to the set of voters. The report with the highest number is current.
 /// </param>
 /// <param name="Voters">The voters; empty if the node is not a voter.</param>
-/// <param name="Own">The address of the voter that reports.</param>
+/// <param name="Own">The address of the voter that made this report.</param>
 [GenerateSerializer, Immutable, Alias("diststore.voterreport")]
 public sealed record VoterReport(
     [property: Id(0)] long Number,
@@ -131,7 +131,7 @@ public sealed record VoterReport(
     private static VoterStatus MergeStatuses(IGrouping<string, VoterStatus> statuses)
     {
         bool answers = statuses.Any(static voter => voter.Answers);
-        string? name = statuses.Max(static voter => voter.Name); // Max skips the reports that lack the name
+        string? name = statuses.Max(static voter => voter.Name); // any name that is not null
         return new VoterStatus(Address: statuses.Key, answers, name);
     }
 }

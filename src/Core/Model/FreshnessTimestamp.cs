@@ -12,7 +12,7 @@ internal readonly record struct FreshnessTimestamp
     private const double MaxAgeUnits = long.MaxValue / 2.0;
 
     private readonly Kind _kind;
-    private readonly long _timestamp; // 0 unless this is a moment
+    private readonly long _timestamp; // 0 unless _kind is Moment
 
     private FreshnessTimestamp(Kind kind, long timestamp = 0)
     {
@@ -28,10 +28,10 @@ internal readonly record struct FreshnessTimestamp
         Always = 2,
     }
 
-    /// <summary>The freshness is unknown.</summary>
+    /// <summary>The data was never known to be current, so its age is unknown.</summary>
     public static FreshnessTimestamp Never => default;
 
-    /// <summary>Only this process can change the data.</summary>
+    /// <summary>The data is current at all times, because only this process can change it.</summary>
     public static FreshnessTimestamp Always => new(Kind.Always);
 
     /// <summary>The current time.</summary>
@@ -66,7 +66,10 @@ internal readonly record struct FreshnessTimestamp
         return elapsed > TimeSpan.Zero ? elapsed : TimeSpan.Zero;
     }
 
-    /// <summary>Subtracts an age. Returns <see cref="Never"/> if it is unknown or out of range.</summary>
+    /// <summary>
+    /// Returns the time that is earlier by an age; <see cref="Never"/> if that age is unknown or out of range.
+    /// <see cref="Never"/> and <see cref="Always"/> stay as they are.
+    /// </summary>
     public FreshnessTimestamp Minus(TimeSpan age, TimeProvider time)
     {
         if (_kind != Kind.Moment)

@@ -59,7 +59,7 @@ public sealed record EventList([property: Id(0)] string Node, [property: Id(1)] 
 /// <summary>The administrative requests that are recorded as events.</summary>
 public enum OperatorAction
 {
-    /// <summary>A master gave its role away.</summary>
+    /// <summary>A master handed its role to another node.</summary>
     StepDown = 0,
 
     /// <summary>The maintenance of a master began, or ended if its duration is zero.</summary>
@@ -75,7 +75,7 @@ public enum OperatorAction
 /// <summary>An operator's completed request.</summary>
 /// <param name="Action">The request.</param>
 /// <param name="Node">The node that it concerns.</param>
-/// <param name="Token">The name of the operator's token; <see langword="null"/> if none is required.</param>
+/// <param name="Token">The name of the operator's bearer token; <see langword="null"/> if none is required.</param>
 /// <param name="Duration">The length of a maintenance.</param>
 [GenerateSerializer, Immutable, Alias("diststore.operatorrequest")]
 public sealed record OperatorRequest(

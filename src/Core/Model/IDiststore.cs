@@ -24,7 +24,7 @@ public interface IDiststore
 
     /// <summary>
     /// Does all writes of a transaction or none. Returns when every in-sync master has them. After a cancellation,
-    /// the primary drops the transaction unless it has evaluated it. The result still tells the outcome.
+    /// the primary drops the transaction if it still waits in the primary's queue. The result still tells the outcome.
     /// </summary>
     ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default);
 
@@ -169,7 +169,7 @@ public enum WriteOutcome
     /// <summary>Too many writes are waiting. Nothing was done.</summary>
     Busy = 9,
 
-    /// <summary>Acknowledged: all operations of a transaction.</summary>
+    /// <summary>Acknowledged. All operations of the transaction were done.</summary>
     Done = 10,
 
     /// <summary>An operation is impossible with the key's value. Nothing was done.</summary>
@@ -183,7 +183,7 @@ public enum WriteOutcome
 
     /// <summary>
     /// Only between nodes: the node is not the primary of that epoch. Nothing was done, and the sender tries another
-    /// one.
+    /// node.
     /// </summary>
     NotPrimary = 14,
 
@@ -200,18 +200,22 @@ public enum WriteOutcome
 /// <param name="Version">The version that the write created, if it is acknowledged.</param>
 /// <param name="Node">The node that answered the caller.</param>
 /// <param name="Detail">
-/// The reason, if the write is not acknowledged. It does not mention the outcome, because a sender that made several
-/// attempts may still change the outcome.
+/// The reason, if the write is not acknowledged. It does not say whether the write took effect. A sender that made
+/// several attempts may replace the outcome of the last one, for example with <see cref="WriteOutcome.Unknown"/>, and
+/// keeps this text.
 /// </param>
-/// <param name="History">The history of the version.</param>
+/// <param name="History">The id of the history that the version belongs to.</param>
 /// <param name="Results">
 /// The outcome of each operation, if the caller cannot derive it from <paramref name="Version"/>.
 /// </param>
 /// <param name="Failed">The indexes of the transaction's conditions that do not hold.</param>
-/// <param name="IsReplay">True if this is the stored outcome of an earlier request with the same key.</param>
+/// <param name="IsReplay">
+/// True if this is the stored outcome of an earlier request with the same idempotency key.
+/// </param>
 /// <param name="Run">The result of a run of commands, if it is acknowledged.</param>
 /// <param name="Committed">
-/// The position for the next idempotency tokens, if the primary has evaluated the write.
+/// The primary's committed position, if it has evaluated the write. The sender uses it as the
+/// <see cref="IdempotencyToken.Position"/> of its next requests.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.writeresult")]
 public readonly record struct WriteResult(
@@ -295,7 +299,10 @@ public sealed record DeletedKeys(
 /// A <see cref="ListResult.NextCursor"/> instead of <paramref name="After"/>. If it is 0 or the primary no longer knows
 /// it, the listing starts at the first key.
 /// </param>
-/// <param name="Snapshot">See <see cref="HeadScan.Snapshot"/>. Such a listing includes expired keys.</param>
+/// <param name="Snapshot">
+/// A random id that all pages of a listing share, so that they leave out keys that are added after the first page. See
+/// <see cref="HeadScan.Snapshot"/>. Such a listing includes expired keys.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.listquery")]
 public sealed record ListQuery(
     [property: Id(0)] string Prefix,
@@ -323,7 +330,7 @@ public enum ListFields
     /// <summary>The values too.</summary>
     Values = 1,
 
-    /// <summary>Only the number of keys, and the bytes of their values.</summary>
+    /// <summary>Only the number of keys, and the total size of their values.</summary>
     Count = 2,
 }
 
@@ -353,9 +360,10 @@ public sealed record ListedKey(
 /// <param name="Detail">A text for the caller, if no primary answered.</param>
 /// <param name="IsBusy">The primary already builds too many pages. Try again later.</param>
 /// <param name="Count">The number of keys through <paramref name="Next"/>, if only that was requested.</param>
-/// <param name="ValueBytes">The bytes of their values.</param>
+/// <param name="ValueBytes">The total size of the values of the counted keys, in bytes.</param>
 /// <param name="NextCursor">
-/// A number instead of <paramref name="Next"/>, if the query had a cursor. This primary remembers the latest ones.
+/// A number that stands for <paramref name="Next"/>, if the query had a cursor. Only the primary that returned it knows
+/// its key, and it remembers only its latest cursors.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.listresult")]
 public sealed record ListResult(

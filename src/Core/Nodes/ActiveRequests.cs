@@ -14,11 +14,13 @@ internal sealed class ActiveRequests(NodeContext context)
     /// <summary>Counts a request that runs on the caller's thread, until <see cref="End"/>.</summary>
     public void Begin() => Interlocked.Increment(ref _count);
 
+    /// <summary>Stops counting a request that <see cref="Begin"/> has counted.</summary>
     public void End() => Interlocked.Decrement(ref _count);
 
     /// <summary>
-    /// Runs a request on the node's scheduler. If the node ends or its store fails while the request still looks for a
-    /// node to call, nothing was done, and the result is <paramref name="whenStopped"/>.
+    /// Runs a request on the node's scheduler. If the request throws because the node stops or its store has failed,
+    /// the result is <paramref name="whenStopped"/>. A write throws so only while it still looks for the primary, so it
+    /// was not done.
     /// </summary>
     public async Task<T> ServeAsync<T>(Func<Task<T>> request, T whenStopped, CancellationToken cancellationToken)
     {

@@ -8,27 +8,32 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes;
 
 /// <summary>
-/// Checks before a node joins that its store belongs to this cluster. A store of another cluster forgets that cluster
-/// if it holds no data; otherwise the node must not join. Node scheduler only.
+/// Checks before a node joins that its store belongs to this cluster. If the store belongs to another cluster but holds
+/// no data, it is reset and the node may join. If it holds data of another cluster, the node must not join. Node
+/// scheduler only.
 /// </summary>
 internal sealed class ClusterJoin(NodeContext context)
 {
-    // While a cluster starts, the registry is unavailable for a moment.
-    private const int AttemptsBeforeLog = 8;
+    // While a cluster starts, the registry is unavailable for a moment. So only a longer wait for it is logged.
+    private const int AttemptsBeforeLoggingWait = 8;
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>Waits for the registry. Returns the reason if this node must not join.</summary>
+    /// <summary>
+    /// Waits for the registry, and checks the store. Returns <see langword="null"/> if this node may join, otherwise
+    /// the reason.
+    /// </summary>
     public async Task<string?> RunAsync()
     {
         StoreState state = context.Store.State;
         MasterView? view = await ReadViewAsync() ?? await FindViewOfMastersAsync();
         if (view is null)
         {
-            // If the node was the only master and has no data, no other store has data of its cluster either.
-            bool wasAlone =
+            // No view exists, so a first election will follow. If this node was the only in-sync master of its former
+            // cluster and its log is empty, that cluster had no data. The node can then start as a new one.
+            bool wasOnlyInSyncMaster =
                 state.View is not null && state.View.InSyncSet.All(master => master.StoreId == context.Self.StoreId);
-            if (wasAlone && state.Last == LogPosition.Zero)
+            if (wasOnlyInSyncMaster && state.Last == LogPosition.Zero)
             {
                 await ForgetClusterAsync(state);
             }
@@ -60,6 +65,7 @@ internal sealed class ClusterJoin(NodeContext context)
             + $"the primary of this cluster is {view.Primary.Name}";
     }
 
+    // Asks the registry until it replies. Returns null if the registry has no view.
     private async Task<MasterView?> ReadViewAsync()
     {
         for (int attempt = 1; ; attempt++)
@@ -70,7 +76,7 @@ internal sealed class ClusterJoin(NodeContext context)
                 return view;
             }
 
-            if (attempt == AttemptsBeforeLog)
+            if (attempt == AttemptsBeforeLoggingWait)
             {
                 context.Log.WaitingForRegistry();
             }
@@ -79,7 +85,8 @@ internal sealed class ClusterJoin(NodeContext context)
         }
     }
 
-    // The registry may have lost the view while its masters still run.
+    // Returns the newest view that a running master has. The registry may have lost the view while the masters still
+    // run. A node with the role Copies is not a master.
     private async Task<MasterView?> FindViewOfMastersAsync()
     {
         PingReply?[] replies = await context.PingOthersAsync();
@@ -89,16 +96,19 @@ internal sealed class ClusterJoin(NodeContext context)
             .MaxBy(static view => view?.Epoch);
     }
 
-    // The store may still hold tombstones and internal rows. A full sync with one empty page removes them.
-    // If the store adopts a view meanwhile, the node belongs to that cluster and the store refuses the remaining steps.
+    // Resets a store without entries, so that it belongs to no cluster. The store may still hold tombstones and
+    // internal rows. A full sync with one empty page removes them. If the store adopts a newer view meanwhile, the node
+    // belongs to that view's cluster, and the store refuses the remaining steps.
     private async Task ForgetClusterAsync(StoreState former)
     {
         IStore store = context.Store;
         context.Log.ForgettingCluster(former.View);
         if (former.Last != LogPosition.Zero || !former.IsFullySynced)
         {
-            await store.StartSyncAsync(former.HighestEpoch, SyncKind.Full, Guid.Empty);
+            await store.StartSyncAsync(former.HighestEpoch, SyncKind.Full, history: Guid.Empty);
             var emptyPage = new KeyPage([], HasMore: false, LogPosition.Zero, CompactedThrough: 0);
+
+            // One call removes only a limited number of rows. Partial means that more are left.
             PageOutcome outcome;
             do
             {
@@ -106,6 +116,6 @@ internal sealed class ClusterJoin(NodeContext context)
             } while (outcome == PageOutcome.Partial);
         }
 
-        await store.ForgetViewAsync(former.HighestEpoch, Guid.Empty);
+        await store.ForgetViewAsync(former.HighestEpoch, cluster: Guid.Empty);
     }
 }

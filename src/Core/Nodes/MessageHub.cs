@@ -7,9 +7,10 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes;
 
 /// <summary>
-/// Passes each published message to all processes that have subscribers, in one order. It works only while its node is
-/// the primary. A process has a *link*, which it polls. It gets every message once, or learns that its link is gone.
-/// Node scheduler only.
+/// Passes each published message (Redis <c>PUBLISH</c>) to all processes that have subscribers, in the same order for
+/// all. It works only while its node is the primary. Each such process registers here, and polls that registration, its
+/// <em>link</em>. Each poll also confirms the messages of the previous reply. A process gets every message once, or the
+/// outcome <see cref="MessageOutcome.Gap"/> if its link is gone. Node scheduler only.
 /// </summary>
 internal sealed class MessageHub(NodeContext context, RoleManager roleManager, PrimaryLocator locator)
 {
@@ -20,24 +21,30 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
     public const int MaxProcesses = 4096;
 
     /// <summary>
-    /// The time after which a link that is not polled is closed. Until then it delays all publishers.
+    /// The time after which a link that is not polled is closed. Until then all publishers wait for that link's
+    /// confirmation.
     /// </summary>
     public static readonly TimeSpan MaxSilence = TimeSpan.FromSeconds(1);
 
-    // The reply to a poll can exceed this by the messages of one request.
+    // Limits the messages in the reply to a poll. The messages of one publish request are never split, so the reply can
+    // exceed the limit by those.
     private const int MaxReplyBytes = 1 << 20;
 
+    // The longest time for which a poll waits for new messages.
     private static readonly TimeSpan PollWait = TimeSpan.FromMilliseconds(500);
 
-    // After this time a publisher gets its reply, which counts only the receivers that were confirmed until then.
+    // The longest time for which a publisher waits for the confirmations of all links. Its reply counts only the
+    // receivers that were confirmed by then. It exceeds MaxSilence, so that a silent link is closed first.
     private static readonly TimeSpan PublishWait = MaxSilence + TimeSpan.FromMilliseconds(400);
 
     private static readonly MessageReply Done = new(MessageOutcome.Done);
 
     private readonly Dictionary<Guid, Link> _links = [];
 
-    // The highest MessageRequest.Number of each publisher, if it is above 0. The oldest publisher comes first.
-    private readonly OrderedDictionary<Guid, long> _publishers = [];
+    // The highest MessageRequest.Number of each publisher, if it is above 0. A publisher raises its number after each
+    // request with an unknown outcome. So a request with a lower number was delayed, and is refused: its messages would
+    // arrive after newer ones. The publisher that was added first comes first, and is forgotten first.
+    private readonly OrderedDictionary<Guid, long> _highestNumberByPublisher = [];
     private long _unconfirmedBytes;
 
     /// <summary>
@@ -61,9 +68,11 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         return reply ?? new MessageReply(MessageOutcome.Unavailable);
     }
 
-    /// <summary>Handles a request, on the primary.</summary>
+    /// <summary>Handles a request of any process. Only the primary accepts it.</summary>
     public async Task<MessageReply> HandleAsync(MessageRequest request)
     {
+        // The id is that of a link, or of a publisher. A link counts as polled from here on, so that it is not closed
+        // as silent while the primary verifies its role.
         Link? link = _links.GetValueOrDefault(request.Id);
         if (link is not null)
         {
@@ -92,7 +101,7 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
                     }
 
                     return await PollAsync(link, request);
-                default:
+                default: // MessageRequestKind.Leave
                     Close(request.Id);
                     return Done;
             }
@@ -120,6 +129,7 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
             reply = await context.CallAsync(view.Primary.Name, peer => peer.ExchangeOnPrimaryAsync(request), timeout);
         }
 
+        // Without a reply, the primary may have passed the messages on. A second attempt could deliver them twice.
         if (reply is null && !request.IsRepeatable)
         {
             locator.OnPrimaryFailed(view, repliedView: null);
@@ -134,6 +144,7 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         return reply;
     }
 
+    // Opens a link, and returns its id.
     private MessageReply Join()
     {
         CloseSilentLinks();
@@ -158,7 +169,7 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
     private async Task<MessageReply> PublishAsync(MessageRequest request)
     {
         var delivery = new Delivery(request.Messages ?? []);
-        bool isLate = request.Number < _publishers.GetValueOrDefault(request.Id);
+        bool isLate = request.Number < _highestNumberByPublisher.GetValueOrDefault(request.Id);
         if (isLate || _unconfirmedBytes + delivery.Bytes > MaxBytes)
         {
             return new MessageReply(MessageOutcome.Refused);
@@ -166,12 +177,12 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
 
         if (request.Number > 0)
         {
-            _publishers[request.Id] = request.Number;
+            _highestNumberByPublisher[request.Id] = request.Number;
         }
 
-        if (_publishers.Count > MaxProcesses)
+        if (_highestNumberByPublisher.Count > MaxProcesses)
         {
-            _publishers.RemoveAt(0);
+            _highestNumberByPublisher.RemoveAt(0);
         }
 
         CloseSilentLinks();
@@ -195,6 +206,7 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         long began = context.Time.GetTimestamp();
         while (delivery.UnconfirmedLinks > 0 && context.Time.GetElapsedTime(began) < PublishWait)
         {
+            // Wakes several times within MaxSilence, to close the silent links whose confirmation will never come.
             await delivery.Confirmed.WaitAsync(MaxSilence / 5, context.Time, context.Stopping);
             CloseSilentLinks();
         }
@@ -205,10 +217,11 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         };
     }
 
-    // A poll is repeated if its reply was lost. It then gets the same messages again.
+    // request.Number is the number of the last reply with messages that the process has received. So a poll confirms
+    // that reply. If a reply was lost, the process repeats its poll with the old number, and gets the same messages.
     private async Task<MessageReply> PollAsync(Link link, MessageRequest request)
     {
-        if (request.Number == link.Number && link.Sent.Count > 0)
+        if (request.Number == link.LastReplyNumber && link.Sent.Count > 0)
         {
             Delivery[] confirmed = [.. link.Sent];
             link.Sent.Clear();
@@ -220,9 +233,10 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
             await link.Changed.WaitAsync(PollWait, context.Time, context.Stopping);
         }
 
-        // While the last reply is unconfirmed, only a repetition of its poll is valid. A late poll must not take
-        // messages, because its sender no longer waits for the reply.
-        long expectedNumber = link.Sent.Count > 0 ? link.Number - 1 : link.Number;
+        // While the last reply is unconfirmed, only a repetition of the poll that it answered is valid. That poll has
+        // the number before it. A poll with any other number was delayed on its way. It must not take messages, because
+        // its sender no longer waits for the reply.
+        long expectedNumber = link.Sent.Count > 0 ? link.LastReplyNumber - 1 : link.LastReplyNumber;
         if (!_links.ContainsKey(request.Id) || request.Number != expectedNumber)
         {
             return new MessageReply(MessageOutcome.Gap);
@@ -230,7 +244,7 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
 
         if (link.Sent.Count == 0 && link.Waiting.Count > 0)
         {
-            link.Number++;
+            link.LastReplyNumber++;
             int bytes = 0;
             while (bytes < MaxReplyBytes && link.Waiting.TryDequeue(out Delivery? next))
             {
@@ -248,7 +262,8 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         return Done with { Messages = messages };
     }
 
-    // Records that one link is done with these deliveries. The receivers are its counts for their messages, in order.
+    // Records that one link is done with these deliveries. The array receivers has one element for each of their
+    // messages, in order: the number of subscribers that got the message in the link's process.
     private void Confirm(Delivery[] deliveries, int[] receivers)
     {
         int next = 0;
@@ -293,17 +308,20 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         }
     }
 
+    // The registration of one process that has subscribers.
     private sealed class Link
     {
+        /// <summary>The deliveries that no reply has carried yet.</summary>
         public Queue<Delivery> Waiting { get; } = new();
 
-        /// <summary>The deliveries of reply <see cref="Number"/>, until they are confirmed.</summary>
+        /// <summary>The deliveries of the reply <see cref="LastReplyNumber"/>, until a poll confirms them.</summary>
         public List<Delivery> Sent { get; } = [];
 
+        /// <summary>Wakes the waiting polls when messages arrive or the link is closed.</summary>
         public AsyncCondition Changed { get; } = new();
 
-        /// <summary>The number of the last reply that had messages.</summary>
-        public long Number { get; set; }
+        /// <summary>The number of the last reply that had messages. Such replies are numbered from 1.</summary>
+        public long LastReplyNumber { get; set; }
 
         /// <summary>The number of polls in progress.</summary>
         public int ActivePolls { get; set; }
@@ -312,18 +330,22 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         public long PolledAt { get; set; }
     }
 
-    // The messages of one request.
+    // The messages of one publish request, on their way to all links.
     private sealed class Delivery(Message[] messages)
     {
         public Message[] Messages => messages;
 
         public int Bytes { get; } = messages.Sum(static message => message.SizeBytes);
 
+        /// <summary>
+        /// For each message, the number of subscribers that got it, summed over the confirming links.
+        /// </summary>
         public int[] Receivers { get; } = new int[messages.Length];
 
+        /// <summary>Wakes the publisher when every link has confirmed this delivery or is closed.</summary>
         public AsyncCondition Confirmed { get; } = new();
 
-        /// <summary>The number of links that have not confirmed it.</summary>
+        /// <summary>The number of links that have not confirmed this delivery.</summary>
         public int UnconfirmedLinks { get; set; }
     }
 }

@@ -6,14 +6,18 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes;
 
-/// <summary>Calls the node that a user has named. Without a name it calls this node. Thread-safe.</summary>
+/// <summary>
+/// Passes a user's request to the node that the user has named in it. Without a name, this node handles the request
+/// itself. Thread-safe.
+/// </summary>
 internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answerTimeout)
 {
-    private const int MaxRunning = 4;
-    private const int MaxWaiting = 1024;
+    private const int MaxRunningCalls = 4;
+    private const int MaxWaitingCalls = 1024;
 
+    // One slot for each running call to another node. A call waits for a slot for at most half of the answer timeout.
     // Node scheduler only.
-    private readonly ConcurrencyLimiter _slots = new(MaxRunning, MaxWaiting, answerTimeout / 2, context.Time);
+    private readonly ConcurrencyLimiter _slots = new(MaxRunningCalls, MaxWaitingCalls, answerTimeout / 2, context.Time);
 
     private enum CallOutcome
     {
@@ -57,7 +61,7 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
         };
     }
 
-    /// <summary>Writes or deletes a local-only entry of a node.</summary>
+    /// <summary>Runs <paramref name="write"/>, a put or delete of a local-only entry, on a node.</summary>
     public async ValueTask<WriteResult> WriteAsync(
         string? node,
         Func<IPeer, Task<WriteResult>> write,
@@ -121,7 +125,8 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
 
         Task<T> answer = CallLimitedAsync(() => request(context.Peer(node)));
 
-        // The caller may have cancelled before the call ends. Observe its exception anyway.
+        // If the caller cancels, the call goes on and nothing awaits it. Reading its exception here keeps .NET from
+        // reporting an unobserved task exception.
         _ = answer.ContinueWith(
             static ended => ended.Exception,
             CancellationToken.None,
@@ -143,8 +148,8 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
         }
     }
 
-    // A call may carry a value of the largest size, on the connection that also carries replication. It keeps its slot
-    // until it ends, even if the caller has cancelled.
+    // Runs a call once it has a slot. Calls are limited, because each may carry a value of the largest size on the
+    // connection that also carries replication. A call keeps its slot until it ends, even if the caller has cancelled.
     private async Task<T> CallLimitedAsync<T>(Func<Task<T>> call)
     {
         bool hasSlot = await context.OnSchedulerAsync(() => _slots.AcquireAsync().AsTask());

@@ -29,37 +29,40 @@ namespace Diststore.Core.Nodes;
 public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 {
     /// <summary>
-    /// Limits concurrent multi-gets that call other nodes. Each holds one response and one fetch in memory.
+    /// Limits the concurrent multi-gets (reads of many keys) that call other nodes. Each holds in memory the response
+    /// for its client, and the reply to one such call.
     /// </summary>
     internal const int MaxMultiGets = 16;
 
     private const string StoppedMessage = ActiveRequests.StoppedMessage;
 
+    // The parts of the node. Those without the note "thread-safe" belong to the node's scheduler, except for members
+    // that say otherwise.
     private readonly NodeContext _context;
-    private readonly ActiveRequests _requests; // thread-safe
+    private readonly ActiveRequests _activeRequests; // thread-safe
     private readonly DatagramReceiver _datagrams; // thread-safe
     private readonly RoleManager _roleManager;
     private readonly LocalLookup _localLookup; // thread-safe
-    private readonly NodeKeys _keys; // thread-safe
+    private readonly NodeKeys _keyLister; // thread-safe
     private readonly InvalidationPoller _poller;
-    private readonly LocalOnlyEntries _localOnly;
+    private readonly LocalOnlyEntries _localOnlyEntries;
     private readonly ClusterObserver _observer;
     private readonly FetchHandler _fetchHandler;
     private readonly ReadDispatcher _reads; // thread-safe
-    private readonly ScanPath _scans;
-    private readonly SnapshotSessions _snapshots;
-    private readonly SnapshotPath _snapshotReads;
+    private readonly ScanPath _scanPath;
+    private readonly SnapshotSessions _snapshotSessions;
+    private readonly SnapshotPath _snapshotPath;
     private readonly WritePath _writes;
-    private readonly PrefixDeletes _deletes;
+    private readonly PrefixDeletes _prefixDeletes;
     private readonly BackupSessions _backups;
     private readonly PeriodicCleanup _cleanup;
-    private readonly VersionReader _versions;
+    private readonly VersionReader _versionReader;
     private readonly MutualRepair _repair;
     private readonly GatewayInvalidationFeed _gatewayFeed;
-    private readonly MessageHub _messages;
+    private readonly MessageHub _messageHub;
     private readonly NamedCalls _namedCalls; // thread-safe
     private readonly RoleChanges _roleChanges;
-    private readonly StatusReporter _status;
+    private readonly StatusReporter _statusReporter;
     private volatile string? _notReadyReason = "the node is starting";
     private bool _hasFailed;
 
@@ -99,63 +102,65 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             Events = events ?? EventRecorder.None,
             Instruments = new NodeInstruments(settings.Name, meters),
             Self = new MasterId(settings.Name, store.Id, RandomIds.Create(random)),
-            Fail = FailOnScheduler,
+            Fail = OnFailure,
         };
-        _requests = new ActiveRequests(_context);
+        _activeRequests = new ActiveRequests(_context);
         var channel = new DatagramChannel(settings.Name, settings.ClusterKeys, transport);
         var copies = new LocalCache(settings.CopiesMaxBytes, NodeSettings.CopiesTimeToLive, time);
 
         // Some parts need a part that is created later. They get a callback, which runs only after this constructor.
-        _localOnly = new LocalOnlyEntries(_context) { OnReportNeeded = PollSoon };
-        _roleManager = new RoleManager(_context, copies, _localOnly, channel.SendInvalidation)
+        _localOnlyEntries = new LocalOnlyEntries(_context) { OnReportNeeded = PollSoon };
+        _roleManager = new RoleManager(_context, copies, _localOnlyEntries, channel.SendInvalidation)
         {
             OnViewEntered = OnViewEntered,
             OnDataChanged = OnDataChanged,
         };
         _localLookup = new LocalLookup(_context, _roleManager, copies);
-        _keys = new NodeKeys(_context, _roleManager, copies);
+        _keyLister = new NodeKeys(_context, _roleManager, copies);
         var locator = new PrimaryLocator(_context, _roleManager.Views);
         _observer = new ClusterObserver(_context, _roleManager.Views, locator, PingMemberAsync);
         _poller = new InvalidationPoller(_context, _roleManager, locator);
         _gatewayFeed = new GatewayInvalidationFeed(_context, _roleManager, _poller);
-        _messages = new MessageHub(_context, _roleManager, locator);
+        _messageHub = new MessageHub(_context, _roleManager, locator);
         var queries = new PendingQueries(_context, channel);
         var responder = new WhoHasResponder(channel, _roleManager, _localLookup, _context);
         _datagrams = new DatagramReceiver(_context, channel, _roleManager, responder, queries, _gatewayFeed);
         _fetchHandler = new FetchHandler(_roleManager, _localLookup);
         var fetcher = new PeerFetcher(_context, _fetchHandler);
         var readPath = new ReadPath(_context, _roleManager, locator, _observer, queries, fetcher);
-        _scans = new ScanPath(_context, locator, _observer);
-        _snapshots = new SnapshotSessions(_context, _roleManager);
+        _scanPath = new ScanPath(_context, locator, _observer);
+        _snapshotSessions = new SnapshotSessions(_context, _roleManager);
         var multiGetLimiter = new ConcurrencyLimiter(MaxMultiGets, MultiGet.MaxWaiting, settings.ReplyTimeout, time);
-        _snapshotReads = new SnapshotPath(_context, locator, _observer, _snapshots, multiGetLimiter);
+        _snapshotPath = new SnapshotPath(_context, locator, _observer, _snapshotSessions, multiGetLimiter);
         var multiGet = new MultiGet(Name, multiGetLimiter);
         _reads = new ReadDispatcher(
             _context,
             _roleManager,
-            _requests,
+            _activeRequests,
             _localLookup,
             _poller,
             readPath,
-            _snapshotReads,
+            _snapshotPath,
             multiGet
         );
         _backups = new BackupSessions(_context);
         _cleanup = new PeriodicCleanup(_context, _roleManager, copies);
-        _versions = new VersionReader(_context, copies);
-        _repair = new MutualRepair(_context, _roleManager.Views, _observer, _versions);
+        _versionReader = new VersionReader(_context, copies);
+        _repair = new MutualRepair(_context, _roleManager.Views, _observer, _versionReader);
         _writes = new WritePath(_context, _roleManager, locator, _observer);
-        _deletes = new PrefixDeletes(_context, _roleManager, locator, _observer, _poller, _writes.AnswerTimeout);
+        _prefixDeletes = new PrefixDeletes(_context, _roleManager, locator, _observer, _poller, _writes.AnswerTimeout);
         _namedCalls = new NamedCalls(_context, this, _writes.AnswerTimeout);
         _roleChanges = new RoleChanges(_context, _roleManager, _writes.AnswerTimeout);
-        _status = new StatusReporter(_context, _roleManager, copies, _observer, _roleChanges);
+        _statusReporter = new StatusReporter(_context, _roleManager, copies, _observer, _roleChanges);
         RegisterGauges(store, copies);
     }
 
-    /// <summary>Raised once when the node ends because of an error, for instance a failed store. Any thread.</summary>
+    /// <summary>
+    /// Raised once, on any thread, when the node ends because of an error, for instance a failed store.
+    /// </summary>
     public event Action<Exception>? Failed;
 
-    /// <summary>The node's name, its store and its current incarnation.</summary>
+    /// <summary>The node's name, its store id and its current incarnation.</summary>
     public MasterId Id => _context.Self;
 
     /// <summary>The node's name.</summary>
@@ -225,8 +230,9 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public void Start() => _ = RunOnSchedulerAsync(StartLoops);
 
     /// <summary>
-    /// Stops the node gracefully: rejects new requests, hands over its roles, drains requests for a limited time, ends
-    /// its loops. The outcome of a request that is still in progress then is unknown.
+    /// Stops the node gracefully. It sends gateways to other nodes, reports itself as not ready, and hands over its
+    /// role as a master. It then waits a limited time for the requests in progress, and ends its loops. The outcome of
+    /// a request that is still in progress then is unknown.
     /// </summary>
     public Task StopAsync()
     {
@@ -235,7 +241,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         return _context.OnSchedulerAsync(async () =>
         {
             await _roleChanges.TryLeaveMastersAsync();
-            await _requests.DrainAsync(_writes.AnswerTimeout);
+            await _activeRequests.DrainAsync(_writes.AnswerTimeout);
             _roleManager.Primary?.End();
             _context.Stop();
             return true;
@@ -277,7 +283,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             Name,
             StoppedMessage
         );
-        return ServeAsync(() => _deletes.DeleteAsync(asked), whenStopped, cancellationToken);
+        return ServeAsync(() => _prefixDeletes.DeleteAsync(asked), whenStopped, cancellationToken);
     }
 
     /// <inheritdoc/>
@@ -291,35 +297,35 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             Name,
             StoppedMessage
         );
-        return ServeAsync(() => _scans.ListAsync(query, cancellationToken), whenStopped, cancellationToken);
+        return ServeAsync(() => _scanPath.ListAsync(query, cancellationToken), whenStopped, cancellationToken);
     }
 
     /// <inheritdoc/>
     public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default)
     {
         var whenStopped = new ChangesResult(ChangesOutcome.Unavailable, [], Name, StoppedMessage);
-        return ServeAsync(() => _scans.ReadChangesAsync(query, cancellationToken), whenStopped, cancellationToken);
+        return ServeAsync(() => _scanPath.ReadChangesAsync(query, cancellationToken), whenStopped, cancellationToken);
     }
 
     /// <inheritdoc/>
     public ValueTask<MessageReply> ExchangeAsync(MessageRequest request)
     {
         var whenStopped = new MessageReply(MessageOutcome.Unknown);
-        return ServeAsync(() => _messages.SendAsync(request), whenStopped, CancellationToken.None);
+        return ServeAsync(() => _messageHub.SendAsync(request), whenStopped, CancellationToken.None);
     }
 
     /// <inheritdoc/>
     public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default)
     {
         var whenStopped = new BackupStart(BackupOutcome.Unavailable, Name, Guid.Empty);
-        return ServeAsync(_scans.StartBackupAsync, whenStopped, cancellationToken);
+        return ServeAsync(_scanPath.StartBackupAsync, whenStopped, cancellationToken);
     }
 
     /// <inheritdoc/>
     public ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default)
     {
         var whenStopped = new ClusterStatus(Masters: null, Nodes: [], Name, Availability);
-        return ServeAsync(_status.CollectAsync, whenStopped, cancellationToken);
+        return ServeAsync(_statusReporter.CollectAsync, whenStopped, cancellationToken);
     }
 
     /// <inheritdoc/>
@@ -329,27 +335,31 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     ) => _reads.ReadManyAsync(query, cancellationToken);
 
     /// <summary>
-    /// Reads many keys for a gateway, each as <see cref="GetAsync"/> would. Returns the first results, at least one,
-    /// that fit into one message. They carry the origin that the gateway needs to keep copies.
+    /// Reads many keys for a gateway, each as <see cref="GetAsync"/> would. Returns the results of the first keys, as
+    /// many as fit into one message, and at least one. Each has its <see cref="ReadResult.Origin"/>: the history and
+    /// log position of the read, which the gateway needs to keep a copy.
     /// </summary>
     public ValueTask<ReadResult[]> GetManyAsync(MultiGetRequest query) => _reads.GetManyForGatewayAsync(query);
 
-    /// <summary>Reads many keys for a gateway from one state. The gateway fetches the other parts itself.</summary>
+    /// <summary>
+    /// Reads many keys for a gateway, all from one state of the primary. The reply has as many entries as fit into one
+    /// message. The gateway fetches the remaining entries from the node that the reply names.
+    /// </summary>
     public Task<SnapshotReply> BeginSnapshotAsync(MultiGetRequest query)
     {
         SnapshotReply whenStopped = SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name);
-        return _requests.ServeAsync(() => _snapshotReads.BeginAsync(query), whenStopped, CancellationToken.None);
+        return _activeRequests.ServeAsync(() => _snapshotPath.BeginAsync(query), whenStopped, CancellationToken.None);
     }
 
     /// <summary>
-    /// Finds replicated keys on this node without any call. Results end at <paramref name="maxBytes"/>, after at least
-    /// one. <see langword="null"/> stands for a key that is missing, too old, or beyond that limit. Thread-safe; takes
-    /// no lock.
+    /// Finds replicated keys on this node without any call. Returns one element for each key. The look-up stops when
+    /// the entries reach <paramref name="maxBytes"/>, but not before the first one. The element is
+    /// <see langword="null"/> if the entry is missing, too old, or beyond that limit. Thread-safe; takes no lock.
     /// </summary>
     public ValueTask<ReadResult?[]> FindManyLocallyAsync(IReadOnlyList<string> keys, long maxBytes) =>
         _reads.FindManyLocallyAsync(keys, maxBytes);
 
-    // Requests of operators, and those for a named node.
+    // Requests of operators, and requests in which the user names the node that must handle them.
 
     /// <summary>
     /// Returns for each key whether this node holds it: in the store of an in-sync master, or as a copy. Thread-safe.
@@ -379,7 +389,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public Task<RoleResult> StepDownAsync() =>
-        _requests.ServeAsync(_roleChanges.StepDownAsync, StoppedRoleResult, CancellationToken.None);
+        _activeRequests.ServeAsync(_roleChanges.StepDownAsync, StoppedRoleResult, CancellationToken.None);
 
     /// <inheritdoc/>
     public ValueTask<ReadResult> GetLocalAsync(
@@ -441,7 +451,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
         AsPrimaryAsync(
             primary => primary.Deletes.DeleteAsync(request),
-            newest => new PrefixDeleteReply(WriteOutcome.NotPrimary, Deleted: 0, request.After, newest)
+            newestView => new PrefixDeleteReply(WriteOutcome.NotPrimary, Deleted: 0, request.After, newestView)
         );
 
     /// <inheritdoc/>
@@ -449,8 +459,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _context.OnSchedulerAsync(() => _roleManager.Replication.ReplicateAsync(request));
 
     /// <summary>
-    /// Handles a batch of the primary, and calls <paramref name="reply"/> on the node's scheduler. That saves a change
-    /// of threads.
+    /// Handles a batch of the primary, and passes the result to <paramref name="reply"/>, still on the node's
+    /// scheduler. A caller that awaited the result would continue on another thread, which costs time.
     /// </summary>
     public Task ReplicateAsync(ReplicateRequest request, Action<ReplicateReply> reply) =>
         _context.OnSchedulerAsync(async () =>
@@ -459,7 +469,10 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             return true;
         });
 
-    /// <summary>Confirms an epoch, and calls <paramref name="reply"/> on the node's scheduler.</summary>
+    /// <summary>
+    /// Tells the primary whether its epoch still stands. Passes the result to <paramref name="reply"/>, still on the
+    /// node's scheduler, to save a change of threads.
+    /// </summary>
     public Task ConfirmEpochAsync(ConfirmRequest request, Action<MasterReply> reply) =>
         _context.OnSchedulerAsync(async () =>
         {
@@ -490,43 +503,43 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<LogReply> FindInLogAsync(LogRequest request) =>
         AsPrimaryAsync(
             primary => Task.FromResult(primary.FindInLog(request)),
-            static newest => new LogReply(LogPresence.Unknown, newest)
+            static newestView => new LogReply(LogPresence.Unknown, newestView)
         );
 
     /// <inheritdoc/>
     public Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted) =>
-        _context.OnSchedulerAsync(() => _versions.ReadAsync(wanted));
+        _context.OnSchedulerAsync(() => _versionReader.ReadAsync(wanted));
 
     /// <inheritdoc/>
     public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) =>
-        _context.OnSchedulerAsync(() => _versions.ReadQuarantinedIndexAsync(after));
+        _context.OnSchedulerAsync(() => _versionReader.ReadQuarantinedIndexAsync(after));
 
     /// <inheritdoc/>
     public Task<SyncStartReply> StartSyncAsync(SyncStartRequest request) =>
         AsPrimaryAsync(
             primary => Task.FromResult(primary.OtherMaster.StartSync(request)),
-            newest => new SyncStartReply(SyncKind.Refused, newest)
+            newestView => new SyncStartReply(SyncKind.Refused, newestView)
         );
 
     /// <inheritdoc/>
     public Task<SyncPageReply> ReadPageAsync(SyncPageRequest request) =>
         AsPrimaryAsync(
             primary => primary.OtherMaster.ReadPageAsync(request),
-            newest => new SyncPageReply(Page: null, newest)
+            newestView => new SyncPageReply(Page: null, newestView)
         );
 
     /// <inheritdoc/>
     public Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request) =>
         AsPrimaryAsync(
             primary => primary.OtherMaster.ReadChangesAsync(request),
-            newest => new SyncChangesReply(Page: null, IsCompacted: false, newest)
+            newestView => new SyncChangesReply(Page: null, IsCompacted: false, newestView)
         );
 
     /// <inheritdoc/>
     public Task<MasterReply> StartStreamAsync(StreamRequest request) =>
         AsPrimaryAsync(
             primary => Task.FromResult(primary.OtherMaster.StartStream(request)),
-            newest => new MasterReply(Granted: false, newest)
+            newestView => new MasterReply(Granted: false, newestView)
         );
 
     /// <inheritdoc/>
@@ -537,7 +550,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
                 bool isStreaming = primary.OtherMaster.IsStreamingTo(request);
                 return Task.FromResult(new MasterReply(isStreaming, _roleManager.Views.Newest));
             },
-            newest => new MasterReply(Granted: false, newest)
+            newestView => new MasterReply(Granted: false, newestView)
         );
 
     /// <inheritdoc/>
@@ -546,11 +559,11 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query) =>
-        _context.OnSchedulerAsync(() => _snapshots.HandleAsync(query));
+        _context.OnSchedulerAsync(() => _snapshotSessions.HandleAsync(query));
 
     /// <inheritdoc/>
     public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) =>
-        _context.OnSchedulerAsync(() => Task.FromResult(_snapshots.ReadRest(id, from)));
+        _context.OnSchedulerAsync(() => Task.FromResult(_snapshotSessions.ReadRest(id, from)));
 
     /// <inheritdoc/>
     public Task<LocalReply> FetchLocalAsync(string key) =>
@@ -560,7 +573,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) =>
         AsPrimaryAsync(
             primary => primary.Invalidations.HandleAsync(request),
-            static newest => new InvalidationReply(newest)
+            static newestView => new InvalidationReply(newestView)
         );
 
     /// <inheritdoc/>
@@ -575,20 +588,21 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) =>
-        _context.OnSchedulerAsync(() => _messages.HandleAsync(request));
+        _context.OnSchedulerAsync(() => _messageHub.HandleAsync(request));
 
     /// <inheritdoc/>
     public Task<WatchReply> WatchAsync(ChangesQuery query) =>
         AsPrimaryAsync(
             primary => primary.Watchers.WatchAsync(query),
-            newest => new WatchReply(Page: null, IsGone: false, newest)
+            newestView => new WatchReply(Page: null, IsGone: false, newestView)
         );
 
     /// <inheritdoc/>
     public Task<BackupStart> StartBackupAsync() =>
         _context.OnSchedulerAsync(async () =>
         {
-            // Poll first: the secondary may not know yet that the last acknowledged batch is committed.
+            // The backup must have every acknowledged write. A secondary may not know yet that the last batch is
+            // committed, and has then not applied it. A poll of the primary tells it.
             bool isCurrent = await _poller.RefreshAsync();
             if (isCurrent && _roleManager.ReadSource.IsFromStore)
             {
@@ -606,13 +620,13 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType) =>
-        _context.OnSchedulerAsync(() => _localOnly.PutAsync(new Entry(key, value, contentType, LogPosition.Zero)));
+        _context.OnSchedulerAsync(() => _localOnlyEntries.PutAsync(new Entry(key, value, contentType, LogPosition.Zero)));
 
     /// <inheritdoc/>
     public Task<WriteResult> DeleteLocalAsync(string key) =>
         _context.OnSchedulerAsync(async () =>
         {
-            bool wasDeleted = await _localOnly.DeleteAsync(key);
+            bool wasDeleted = await _localOnlyEntries.DeleteAsync(key);
             if (wasDeleted)
             {
                 return new WriteResult(WriteOutcome.Deleted, Version: default, Name);
@@ -630,10 +644,10 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<ReadResult> GetLocalAsync(string key) => _reads.GetLocalAsync(key);
 
     /// <inheritdoc/>
-    public Task<KeysResult> GetKeysAsync(string? after) => _keys.ReadAsync(after);
+    public Task<KeysResult> GetKeysAsync(string? after) => _keyLister.ReadAsync(after);
 
     /// <inheritdoc/>
-    public Task<PingReply> PingAsync(bool write) => _context.OnSchedulerAsync(() => _status.HandlePingAsync(write));
+    public Task<PingReply> PingAsync(bool write) => _context.OnSchedulerAsync(() => _statusReporter.HandlePingAsync(write));
 
     /// <summary>Runs one tombstone collection now. For tests.</summary>
     internal Task CollectTombstonesAsync() =>
@@ -669,10 +683,10 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     private void StartLoops()
     {
         _notReadyReason = null;
-        _status.HasStarted = true;
-        if (_context.Store.State.View is { } stored)
+        _statusReporter.HasStarted = true;
+        if (_context.Store.State.View is { } storedView)
         {
-            _roleManager.Views.Adopt(stored);
+            _roleManager.Views.Adopt(storedView);
         }
 
         _context.RunInBackground(_observer.RunAsync());
@@ -684,14 +698,15 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     }
 
     private ValueTask<T> ServeAsync<T>(Func<Task<T>> request, T whenStopped, CancellationToken cancellationToken) =>
-        new(_requests.ServeAsync(request, whenStopped, cancellationToken));
+        new(_activeRequests.ServeAsync(request, whenStopped, cancellationToken));
 
     private ValueTask<RoleResult> CallRegistryAsync(
         Func<IRegistry, Task<OperatorReply>> call,
         CancellationToken cancellationToken
     ) => ServeAsync(() => _roleChanges.CallRegistryAsync(call), StoppedRoleResult, cancellationToken);
 
-    // Handles a request that only the primary may answer. Any other node refuses it, and returns its newest view.
+    // Handles a request that only the primary may answer. On any other node, refuse builds the reply from the newest
+    // view that the node knows, so that the caller can find the primary.
     private Task<T> AsPrimaryAsync<T>(Func<PrimaryRole, Task<T>> handle, Func<MasterView?, T> refuse) =>
         _context.OnSchedulerAsync(() =>
         {
@@ -710,40 +725,46 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             return Task.FromResult(true);
         });
 
-    // Polls before the next period, so that the primary soon learns of this node's new view or local-only entry.
+    // Polls the primary now, without waiting for the poller's next period. The primary then learns sooner that this
+    // node has entered a view or has a new local-only entry.
     private void PollSoon() => _context.RunInBackground(_poller.RefreshAsync());
 
     private void OnViewEntered()
     {
-        _messages.OnViewEntered();
+        _messageHub.OnViewEntered();
         PollSoon();
     }
 
     private void OnDataChanged() => _gatewayFeed.OnChanged();
 
-    private Task<PingReply?> PingMemberAsync(string member) => _status.PingAsync(member);
+    private Task<PingReply?> PingMemberAsync(string member) => _statusReporter.PingAsync(member);
 
-    // Never report a disk read error as "not found". End this node instead.
+    // The store calls this after a failed disk read. The node ends, because it must never report such a key as "not
+    // found".
     private void OnReadFailed(StoreFailedException reason) => _ = RunOnSchedulerAsync(() => EndWithError(reason));
 
+    // The store calls this after a failed disk write.
     private void OnWriteFailed(StoreFailedException reason) =>
-        _ = RunOnSchedulerAsync(() => ContinueReadOnlyOrFail(reason));
+        _ = RunOnSchedulerAsync(() => ContinueReadOnlyOrEnd(reason));
 
-    private void ContinueReadOnlyOrFail(StoreFailedException reason)
+    // The last in-sync master cannot hand over its role, so it refuses writes and still serves reads. Any other node
+    // ends.
+    private void ContinueReadOnlyOrEnd(StoreFailedException reason)
     {
         if (_roleManager.Primary is { } primary && primary.TryContinueReadOnly(reason))
         {
             return;
         }
 
-        OnFailure(reason);
+        EndUnlessReadOnlyPrimary(reason);
     }
 
-    private void FailOnScheduler(Exception reason) => _ = RunOnSchedulerAsync(() => OnFailure(reason));
+    // The parts of the node report a fatal error here, through NodeContext.Fail. Any thread.
+    private void OnFailure(Exception reason) => _ = RunOnSchedulerAsync(() => EndUnlessReadOnlyPrimary(reason));
 
-    private void OnFailure(Exception reason)
+    private void EndUnlessReadOnlyPrimary(Exception reason)
     {
-        // The last in-sync master keeps its role without a writable store. It only logs later write failures.
+        // A primary that continues read-only knows that its store cannot write. It only logs further store failures.
         bool isReadOnlyPrimary =
             _roleManager.Primary is { HasStoreFailed: true } && _roleManager.Views.Newest?.Primary == _context.Self;
         if (reason is StoreFailedException && isReadOnlyPrimary)

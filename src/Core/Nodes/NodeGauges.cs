@@ -8,34 +8,39 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes;
 
-/// <summary>The gauges of the node's state. Any thread reads them.</summary>
+/// <summary>Registers the metrics that show the node's current state. Any thread reads them.</summary>
 /// <param name="meter">The node's meter.</param>
 /// <param name="name">The node's name.</param>
 internal sealed class NodeGauges(Meter meter, string name)
 {
-    private readonly KeyValuePair<string, object?> _node = NodeMeters.TagOf(name);
+    private readonly KeyValuePair<string, object?> _nodeNameTag = NodeMeters.TagOf(name);
 
     /// <summary>Registers the gauges of the node's state.</summary>
     /// <param name="node">The node.</param>
     /// <param name="store">The node's store.</param>
-    /// <param name="quota">The limit of the store's data in bytes; 0 for none.</param>
+    /// <param name="quotaBytes">The limit of the store's data in bytes; 0 for none.</param>
     /// <param name="copies">The node's copies.</param>
-    /// <param name="roleManager">Knows the node's read source, and whether its store is intact.</param>
-    /// <param name="voters">The voters that the node sees. Any thread.</param>
+    /// <param name="roleManager">
+    /// Knows whether the node serves reads from its store or its copies, and whether its store is intact.
+    /// </param>
+    /// <param name="voters">
+    /// Returns the voters that the node knows, and whether each answers. Any thread may call it.
+    /// </param>
     public void Observe(
         Node node,
         IStore store,
-        long quota,
+        long quotaBytes,
         LocalCache copies,
         RoleManager roleManager,
         Func<VoterReport> voters
     )
     {
-        ObserveLog(store, copies, roleManager);
+        ObserveLogAndIntegrity(store, copies, roleManager);
         ObserveCluster(node, voters);
-        ObserveSizes(store, quota, copies);
+        ObserveSizes(store, quotaBytes, copies);
     }
 
+    // Returns the sequence through which the data that this node serves, its copies or its store, has all changes.
     private static long FollowedSequence(IStore store, LocalCache copies, RoleManager roleManager)
     {
         if (roleManager.ReadSource.Kind == ReadSourceKind.Copies)
@@ -46,6 +51,7 @@ internal sealed class NodeGauges(Meter meter, string name)
         return store.State.Applied.Sequence;
     }
 
+    // Returns null if the report lists no voters, which means that this node is not a voter.
     private static long? CountMissingVoters(VoterReport report)
     {
         if (report is not { Voters.Length: > 0 })
@@ -56,7 +62,7 @@ internal sealed class NodeGauges(Meter meter, string name)
         return report.Voters.Count(static voter => !voter.Answers);
     }
 
-    private void ObserveLog(IStore store, LocalCache copies, RoleManager roleManager)
+    private void ObserveLogAndIntegrity(IStore store, LocalCache copies, RoleManager roleManager)
     {
         AddGauge(
             "diststore.sequence.pending",
@@ -94,17 +100,17 @@ internal sealed class NodeGauges(Meter meter, string name)
     {
         meter.CreateObservableGauge(
             "diststore.role",
-            () => new Measurement<int>(1, _node, new("role", node.Role.ToName())),
+            () => new Measurement<int>(1, _nodeNameTag, new("role", node.Role.ToName())),
             unit: null,
             "1 for the role that the node has."
         );
         meter.CreateObservableGauge<double>(
             "diststore.sync.progress",
-            () => node.SyncProgress is { } sync ? [new(sync.Done, _node)] : [],
+            () => node.SyncProgress is { } sync ? [new(sync.Done, _nodeNameTag)] : [],
             unit: null,
             "The part of a sync that a learner has received, 0 to 1."
         );
-        meter.ObserveAvailability(_node, () => node.Availability);
+        meter.ObserveAvailability(_nodeNameTag, () => node.Availability);
         AddGauge(
             "diststore.masters.missing",
             unit: null,
@@ -119,7 +125,7 @@ internal sealed class NodeGauges(Meter meter, string name)
         );
     }
 
-    private void ObserveSizes(IStore store, long quota, LocalCache copies)
+    private void ObserveSizes(IStore store, long quotaBytes, LocalCache copies)
     {
         AddGauge("diststore.store.entries", "{entry}", "Replicated entries that the store holds.", () =>
             store.State.Entries
@@ -143,7 +149,7 @@ internal sealed class NodeGauges(Meter meter, string name)
             store.State.LiveBytes
         );
         AddGauge("diststore.store.limit", "By", "The quota of the store; missing if there is none.", () =>
-            quota > 0 ? quota : null
+            quotaBytes > 0 ? quotaBytes : null
         );
         AddGauge("diststore.copies.entries", "{entry}", "Copies that the node keeps.", () => copies.Count);
         AddGauge("diststore.copies.size", "By", "Memory that the copies use.", () => copies.Bytes);
@@ -153,7 +159,7 @@ internal sealed class NodeGauges(Meter meter, string name)
     private void AddGauge(string name, string? unit, string description, Func<long?> read) =>
         meter.CreateObservableGauge<long>(
             name,
-            () => read() is { } value ? [new Measurement<long>(value, _node)] : Array.Empty<Measurement<long>>(),
+            () => read() is { } value ? [new Measurement<long>(value, _nodeNameTag)] : Array.Empty<Measurement<long>>(),
             unit,
             description
         );

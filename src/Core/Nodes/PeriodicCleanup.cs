@@ -6,22 +6,24 @@ namespace Diststore.Core.Nodes;
 /// <summary>Removes expired copies, old tombstones and expired idempotency records. Node scheduler only.</summary>
 internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManager, LocalCache copies)
 {
-    private static readonly TimeSpan MaxPeriod = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan MaxCleanupPeriod = TimeSpan.FromMinutes(1);
 
-    // The primary refuses new idempotency records at a limit that includes expired ones, so purge these soon.
-    private static readonly TimeSpan PurgePeriod = TimeSpan.FromSeconds(2);
+    // The primary refuses new idempotency records if the store holds too many. Expired records count too until they are
+    // purged, so the purge runs often.
+    private static readonly TimeSpan IdempotencyPurgePeriod = TimeSpan.FromSeconds(2);
 
     // The sequence from which a learner still needs the tombstones; long.MaxValue if no learner needs any.
-    private long NeededByLearnerFrom => roleManager.Primary?.OtherMaster.KeepTombstonesAfter ?? long.MaxValue;
+    private long FirstSequenceNeededByLearner => roleManager.Primary?.OtherMaster.KeepTombstonesAfter ?? long.MaxValue;
 
     /// <summary>Removes expired copies and old tombstones until the node stops.</summary>
     public async Task RunAsync()
     {
         while (true)
         {
-            // A short retention needs a short period.
+            // Runs at least once within the retention time. Otherwise tombstones would stay much longer than a short
+            // one.
             TimeSpan retention = context.Settings.TombstoneRetention;
-            await context.Delay(retention < MaxPeriod ? retention : MaxPeriod);
+            await context.Delay(retention < MaxCleanupPeriod ? retention : MaxCleanupPeriod);
             copies.DropExpired();
             await CollectTombstonesAsync();
         }
@@ -32,7 +34,7 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
     {
         while (true)
         {
-            await context.Delay(PurgePeriod);
+            await context.Delay(IdempotencyPurgePeriod);
             await PurgeIdempotencyRecordsAsync();
         }
     }
@@ -41,7 +43,7 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
     public Task PurgeIdempotencyRecordsAsync() =>
         context.Store.State.NextPurge is null
             ? Task.CompletedTask
-            : CollectAsync(() => context.Store.PurgeIdempotencyRecordsAsync());
+            : RemoveInStepsAsync(() => context.Store.PurgeIdempotencyRecordsAsync());
 
     /// <summary>
     /// Removes tombstones after the retention time. Keeps those that a learner still needs, but only for the additional
@@ -50,18 +52,19 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
     public async Task CollectTombstonesAsync()
     {
         DateTimeOffset orderedBefore = context.Time.GetUtcNow() - context.Settings.TombstoneRetention;
-        await CollectAsync(() => context.Store.CollectTombstonesAsync(orderedBefore, NeededByLearnerFrom));
-        if (NeededByLearnerFrom != long.MaxValue)
+        await RemoveInStepsAsync(() => context.Store.CollectTombstonesAsync(orderedBefore, FirstSequenceNeededByLearner));
+        if (FirstSequenceNeededByLearner != long.MaxValue)
         {
-            DateTimeOffset learnerLimit = orderedBefore - context.Settings.SyncRetention;
-            await CollectAsync(() => context.Store.CollectTombstonesAsync(learnerLimit, keepFrom: long.MaxValue));
+            DateTimeOffset orderedBeforeDespiteLearner = orderedBefore - context.Settings.SyncRetention;
+            await RemoveInStepsAsync(() => context.Store.CollectTombstonesAsync(orderedBeforeDespiteLearner, keepFrom: long.MaxValue));
         }
     }
 
-    // Repeats a step until it returns false. Other work can run on the scheduler between two steps.
-    private async Task CollectAsync(Func<ValueTask<bool>> step)
+    // Repeats a step until it returns false, which means that nothing is left to remove. Only an in-sync master with a
+    // writable store does so. Other work can run on the scheduler between two steps.
+    private async Task RemoveInStepsAsync(Func<ValueTask<bool>> step)
     {
-        while (IsWritableMaster())
+        while (IsInSyncMasterWithWritableStore())
         {
             bool hasMore = await step();
             if (!hasMore)
@@ -73,6 +76,6 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
         }
     }
 
-    private bool IsWritableMaster() =>
+    private bool IsInSyncMasterWithWritableStore() =>
         roleManager.ReadSource.IsFromStore && roleManager.Primary is not { HasStoreFailed: true };
 }

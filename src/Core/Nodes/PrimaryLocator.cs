@@ -19,9 +19,14 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
     public TimeSpan Timeout => 3 * context.Settings.ReplyTimeout;
 
     /// <summary>
-    /// Returns the newest known view. Without one, asks the registry to elect the first masters. Reads the registry
-    /// first if the known epoch is below <paramref name="minEpoch"/>.
+    /// Returns the newest known view. If the known epoch is below <paramref name="minEpoch"/>, reads the registry's
+    /// view first. If this node knows no view, asks the registry to elect the first masters; returns
+    /// <see langword="null"/> if that fails.
     /// </summary>
+    /// <param name="writer">
+    /// For a write, the name of the node that received it, which a first election prefers. Null for a read.
+    /// </param>
+    /// <param name="minEpoch">An epoch that the caller has already seen; 0 for none.</param>
     public async Task<MasterView?> FindViewAsync(string? writer, long minEpoch = 0)
     {
         if (views.Newest?.Epoch < minEpoch)
@@ -48,8 +53,8 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
 
     /// <summary>Calls the primary until it answers. Returns <see langword="null"/> if it does not in time.</summary>
     /// <param name="call">Calls the primary of the given view.</param>
-    /// <param name="writer">For a write, the node that received it. A first election prefers it.</param>
-    /// <param name="minEpoch">The lowest epoch to start with, if the registry knows such a view.</param>
+    /// <param name="writer">For a write, the node that received it. A first election prefers that node.</param>
+    /// <param name="minEpoch">If the known view has a lower epoch, the registry's view is read first.</param>
     /// <param name="cancellationToken">Stops further attempts.</param>
     public async Task<T?> CallPrimaryAsync<T>(
         Func<MasterView, Task<PrimaryAttempt<T>>> call,
@@ -83,8 +88,9 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
     }
 
     /// <summary>
-    /// Reports a failed primary to the registry, and looks for a relay. <paramref name="repliedView"/> is the view that
-    /// the primary sent.
+    /// Reports the primary of <paramref name="view"/> to the registry, and looks for a relay. Does neither if a newer
+    /// view is known, or if the last report is recent. <paramref name="repliedView"/> is the view in the called node's
+    /// refusal, if there was one. This node adopts it.
     /// </summary>
     public void OnPrimaryFailed(MasterView view, MasterView? repliedView)
     {
@@ -93,8 +99,8 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
             views.Adopt(repliedView);
         }
 
-        bool isDue = IsReportDue(view);
-        if (views.IsNewest(view) && isDue)
+        bool isReportDue = IsReportDue(view);
+        if (views.IsNewest(view) && isReportDue)
         {
             _lastReport = new LastReport(view.Epoch, context.Time.GetTimestamp(), ReportPeriod);
             context.RunInBackground(ReportAsync(view));
@@ -120,7 +126,8 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
         }
         else
         {
-            // The registry may have been lost too. The next report starts it on another node.
+            // The registry did not answer, so its node may have failed too. The next call makes Orleans start it on
+            // another node. So the next report is due after the shorter RetryPause.
             _lastReport = new LastReport(view.Epoch, context.Time.GetTimestamp(), NodeContext.RetryPause);
         }
     }
@@ -136,10 +143,12 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
 internal readonly record struct PrimaryAttempt<T>(T? Answer, bool PrimaryFailed, MasterView? RepliedView)
     where T : class
 {
-    /// <summary>The call says nothing about the primary. Try again.</summary>
+    /// <summary>There is no answer, and the locator tries again without reporting the primary.</summary>
     public static PrimaryAttempt<T> Retry => default;
 
-    /// <summary>The primary did not answer, or not as the primary.</summary>
+    /// <summary>
+    /// The called node did not answer, or is not the primary. The locator reports it, and tries again.
+    /// </summary>
     public static PrimaryAttempt<T> Failed(MasterView? repliedView) =>
         new(Answer: null, PrimaryFailed: true, repliedView);
 

@@ -17,7 +17,7 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
     /// <summary>True if the node is stopping. Thread-safe.</summary>
     public bool IsStopping => _isStopping;
 
-    /// <summary>True if the node has given up its role at an operator's request.</summary>
+    /// <summary>True if the node has given up its role as the secondary or learner at an operator's request.</summary>
     public bool HasSteppedDown { get; private set; }
 
     private string Name => context.Settings.Name;
@@ -50,7 +50,10 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
         }
     }
 
-    /// <summary>Gives up this node's role.</summary>
+    /// <summary>
+    /// Gives up this node's role at an operator's request. A primary hands its role over to the secondary. A secondary
+    /// or learner stops being a master.
+    /// </summary>
     public async Task<RoleResult> StepDownAsync()
     {
         MasterView? view = roleManager.Views.Active;
@@ -67,7 +70,7 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
                 break;
             case NodeRole.Secondary or NodeRole.Learner:
                 HasSteppedDown = true;
-                await LeaveAsync(roleManager.Views.Active!);
+                await AskRegistryToRemoveSelfAsync(roleManager.Views.Active!);
                 break;
             default:
                 return new RoleResult(RoleOutcome.Refused, Name, $"{Name} is not a master");
@@ -79,12 +82,14 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
             : new RoleResult(RoleOutcome.Unavailable, Name, "the registry did not create a new view; try again");
     }
 
-    /// <summary>Tries for a limited time to give this node's role to another node.</summary>
+    /// <summary>
+    /// Tries for a limited time to give this node's role as a master to another node, before this node stops.
+    /// </summary>
     public async Task TryLeaveMastersAsync()
     {
         try
         {
-            await LeaveMastersAsync().WaitAsync(HandOverTimeout, context.Time, context.Stopping);
+            await GiveUpRoleWhileCandidateExistsAsync().WaitAsync(HandOverTimeout, context.Time, context.Stopping);
         }
         catch (Exception e) when (e is TimeoutException or StoreFailedException)
         {
@@ -96,10 +101,11 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
         }
     }
 
-    // Repeats until this node has no role, or no other node remains that could take it. If all nodes stop at once, a
-    // handover would only move the role to another stopping node. Nodes that do not answer are pinged again until
-    // StallLimit has passed.
-    private async Task LeaveMastersAsync()
+    // Repeats until this node is no longer a master (its role is then Copies), or no candidate remains: a node that
+    // could take the role. A stopping node is no candidate. Otherwise, if all nodes stop at once, the role would only
+    // move between them. A node that does not answer may be a candidate, so it is pinged again until StallLimit has
+    // passed since a candidate was last seen.
+    private async Task GiveUpRoleWhileCandidateExistsAsync()
     {
         long candidateSeenAt = context.Time.GetTimestamp();
         while (roleManager.Role != NodeRole.Copies)
@@ -121,10 +127,11 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
             MasterView view = roleManager.Views.Active!;
             if (roleManager.Primary is not { } primary)
             {
-                await LeaveAsync(view);
+                await AskRegistryToRemoveSelfAsync(view);
             }
             else if (others.Any(other => other is { IsLeaving: false } && other.Id == view.Other))
             {
+                // Only the other master can become the primary. It has answered, and is not stopping.
                 await primary.HandOverAsync();
             }
 
@@ -132,7 +139,7 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
         }
     }
 
-    private async Task LeaveAsync(MasterView view)
+    private async Task AskRegistryToRemoveSelfAsync(MasterView view)
     {
         MasterView? stored = await context.CallRegistryAsync(registry =>
             registry.LeaveAsync(view.Epoch, context.Self, _isStopping)

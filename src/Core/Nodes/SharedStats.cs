@@ -8,7 +8,7 @@ namespace Diststore.Core.Nodes;
 /// </summary>
 public sealed class SharedStats : IClusterStats
 {
-    private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan CacheTime = TimeSpan.FromSeconds(1);
 
     private readonly SharedResult<ClusterStats> _stats;
     private readonly SharedResult<HotKeys> _hotKeys;
@@ -17,9 +17,10 @@ public sealed class SharedStats : IClusterStats
     /// <param name="time">The clock.</param>
     public SharedStats(IClusterStats source, TimeProvider time)
     {
-        // On the thread pool, because the first caller may be a grain that also replicates.
-        _stats = new SharedResult<ClusterStats>(() => Task.Run(source.GetStatsAsync), Period, time);
-        _hotKeys = new SharedResult<HotKeys>(() => Task.Run(source.GetHotKeysAsync), Period, time);
+        // The collection runs on the thread pool. Its first caller may be the node's grain, whose scheduler also
+        // handles replication calls and must not be kept busy.
+        _stats = new SharedResult<ClusterStats>(() => Task.Run(source.GetStatsAsync), CacheTime, time);
+        _hotKeys = new SharedResult<HotKeys>(() => Task.Run(source.GetHotKeysAsync), CacheTime, time);
     }
 
     /// <inheritdoc/>

@@ -1,13 +1,18 @@
 namespace Diststore.Core.Paxos;
 
 /// <summary>
-/// A process that keeps the cluster metadata, or could keep it. Calls may be lost, late or out of order. A reply is
-/// sent only when all that it promises is on disk.
+/// A process that keeps the cluster metadata, or could keep it. Its write count is the number of times that it has
+/// written its state to disk. The voters remember each other's write counts: a voter whose own count is lower than the
+/// remembered one has a restored disk. Calls may be lost, late or out of order. A reply is sent only when all that it
+/// promises is on disk. A call that has a <c>voter</c> id is granted only if the process still has that id.
 /// </summary>
 public interface IVoter
 {
     /// <summary>Returns the ids of this process, and the voters that it knows.</summary>
-    /// <param name="asking">The id of the voter that asks; empty if the caller needs no write count.</param>
+    /// <param name="asking">
+    /// The id of the voter that asks. The reply has the write count that this process remembers for it. Empty if the
+    /// caller does not need that.
+    /// </param>
     Task<VoterInfo> DescribeAsync(Guid asking);
 
     /// <summary>Returns the value that the voter accepted last.</summary>
@@ -45,12 +50,12 @@ public interface IVoter
     /// Reports that a member of the cluster is alive, and returns the latest report of each member. The voter keeps
     /// these reports in memory only.
     /// </summary>
-    /// <param name="own">The member that reports; <see langword="null"/> to read only.</param>
+    /// <param name="own">The caller's report; <see langword="null"/> to read only.</param>
     Task<SignsOfLife> ReportAliveAsync(SignOfLife? own);
 
     /// <summary>
-    /// Discards the cluster metadata and starts a new generation of it, on an operator's request. Does nothing unless
-    /// <paramref name="generation"/> is higher than the current one.
+    /// Discards the cluster metadata and starts it anew, on an operator's request. The generation counts such starts.
+    /// Does nothing unless <paramref name="generation"/> is higher than the current one.
     /// </summary>
     Task<VoterInfo> StartNewClusterAsync(long generation);
 }
@@ -65,13 +70,13 @@ public interface IVoterTransport
 /// <summary>The ids of a process, and the voters that it knows.</summary>
 /// <param name="Id">Its id as a voter.</param>
 /// <param name="Incarnation">
-/// A random id of the running process. It tells two addresses of one process from two processes that have copies of
-/// one voter's folder.
+/// A random id of the running process. If two addresses answer with the same voter id, this tells whether both lead to
+/// one process, or to two processes with copies of one voter's folder.
 /// </param>
-/// <param name="Listed">The addresses in its settings.</param>
+/// <param name="Listed">The addresses of voters that its settings list.</param>
 /// <param name="Known">The newest voters that it knows; <see langword="null"/> if it knows none.</param>
 /// <param name="Syncs">The write count of the asking voter, as far as this process knows.</param>
-/// <param name="Generation">The generation of its cluster metadata.</param>
+/// <param name="Generation">How often an operator has started its cluster metadata anew.</param>
 /// <param name="Register">The id of its cluster metadata; empty if it has not joined a cluster.</param>
 public sealed record VoterInfo(
     Guid Id,
@@ -85,12 +90,15 @@ public sealed record VoterInfo(
 
 /// <summary>The reply of a voter.</summary>
 /// <param name="Voter">
-/// The id of the voter that replied. It differs from the one that was asked if that one is gone.
+/// The id of the voter that replied. It differs from the id in the request if the process at that address has become
+/// another voter. It is empty while the process may not vote yet.
 /// </param>
-/// <param name="IsGranted">Whether it did what was asked.</param>
+/// <param name="IsGranted">True if it did what was asked.</param>
 /// <param name="Promised">The highest ballot that it promised.</param>
 /// <param name="Accepted">The ballot of the value that it accepted last.</param>
-/// <param name="Value">That value; <see langword="null"/> for none, and in replies to Accept.</param>
+/// <param name="Value">
+/// The value that it accepted last; <see langword="null"/> for none, and in replies to Accept.
+/// </param>
 /// <param name="Syncs">Its write count: how often it has written its state to disk.</param>
 public sealed record VoterReply(
     Guid Voter,
@@ -123,10 +131,13 @@ public enum ChangeOutcome
     /// <summary>The change was done.</summary>
     Done = 0,
 
-    /// <summary>The condition failed, and nothing was changed.</summary>
+    /// <summary>The metadata was not in the state that the change expects, and nothing was changed.</summary>
     Refused = 1,
 
-    /// <summary>The condition fails now, but an earlier attempt may have been done and changed again since.</summary>
+    /// <summary>
+    /// The metadata is not in the expected state now. But an earlier attempt of this change may have succeeded, and
+    /// another change may have overwritten it since.
+    /// </summary>
     Unknown = 2,
 }
 

@@ -19,7 +19,7 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
     private static readonly TimeSpan HedgeDelay = TimeSpan.FromMilliseconds(300);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
-    private volatile string? _lastAnswered; // an address
+    private volatile string? _lastAnsweredAddress; // is tried first
 
     /// <summary>Returns the current value.</summary>
     /// <exception cref="MetadataUnavailableException">No voter answers, or no majority.</exception>
@@ -34,7 +34,7 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
         (ChangeReply reply, bool isRepeated) = await CallAsync(voter => voter.ChangeAsync(change));
         if (reply.Outcome == ChangeOutcome.Refused && isRepeated)
         {
-            // Another attempt of this change may have succeeded.
+            // The change was sent more than once. Another attempt may have succeeded, and been overwritten since.
             return reply with { Outcome = ChangeOutcome.Unknown };
         }
 
@@ -42,39 +42,39 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
     }
 
     /// <summary>
-    /// Returns the latest signs of life of all members. Asks a majority of the voters, because a voter that has just
-    /// started knows none.
+    /// Returns the latest report of each member that it is alive. Asks a majority of the voters, because a voter that
+    /// has just started knows none.
     /// </summary>
     /// <exception cref="MetadataUnavailableException">No voter answers.</exception>
     public async Task<SignsOfLife> GetSignsAsync()
     {
-        List<Task<SignsOfLife>> open =
+        List<Task<SignsOfLife>> pendingCalls =
         [
             .. addresses()
                 .Select(address => transport.At(address).ReportAliveAsync(own: null).WaitAsync(AttemptTimeout, time)),
         ];
-        var found = new List<SignsOfLife>();
-        int majority = (open.Count / 2) + 1;
-        while (open.Count > 0 && found.Count < majority)
+        var replies = new List<SignsOfLife>();
+        int majority = (pendingCalls.Count / 2) + 1;
+        while (pendingCalls.Count > 0 && replies.Count < majority)
         {
-            Task<SignsOfLife> done = await Task.WhenAny(open);
-            open.Remove(done);
+            Task<SignsOfLife> done = await Task.WhenAny(pendingCalls);
+            pendingCalls.Remove(done);
             if (done.IsCompletedSuccessfully)
             {
-                found.Add(await done);
+                replies.Add(await done);
             }
         }
 
-        if (found.Count == 0)
+        if (replies.Count == 0)
         {
             throw new MetadataUnavailableException("no majority of the voters answers");
         }
 
-        IEnumerable<SignOfLife> latestOfEachMember = found
+        IEnumerable<SignOfLife> latestOfEachMember = replies
             .SelectMany(static signs => signs.Latest)
             .GroupBy(static sign => sign.Member)
             .Select(static signs => signs.MaxBy(static sign => sign.Time)!);
-        return new SignsOfLife(found.Min(static signs => signs.Since), [.. latestOfEachMember]);
+        return new SignsOfLife(replies.Min(static signs => signs.Since), [.. latestOfEachMember]);
     }
 
     /// <summary>Reports to all voters that a member is alive. Fails only if none answers.</summary>
@@ -97,6 +97,7 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
         }
     }
 
+    // Returns the first reply of any voter. IsRepeated is true if the call may have been sent more than once.
     private async Task<(T Reply, bool IsRepeated)> CallAsync<T>(Func<IVoter, Task<T>> call)
     {
         long began = time.GetTimestamp();
@@ -104,18 +105,18 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
         while (true)
         {
             var calls = new List<Task<T>>();
-            foreach (string address in addresses().OrderByDescending(address => address == _lastAnswered))
+            foreach (string address in addresses().OrderByDescending(address => address == _lastAnsweredAddress))
             {
                 calls.Add(CallOneAsync(address));
-                if (await FindReplyAsync(calls, HedgeDelay) is { } reply)
+                if (await WaitForSuccessAsync(calls, HedgeDelay) is { } answeredCall)
                 {
-                    return (reply.Result, IsRepeated: isRepeated || calls.Count > 1);
+                    return (answeredCall.Result, IsRepeated: isRepeated || calls.Count > 1);
                 }
             }
 
-            if (await FindReplyAsync(calls, AttemptTimeout) is { } late)
+            if (await WaitForSuccessAsync(calls, AttemptTimeout) is { } lateCall)
             {
-                return (late.Result, IsRepeated: true);
+                return (lateCall.Result, IsRepeated: true);
             }
 
             if (time.GetElapsedTime(began) > Timeout)
@@ -130,7 +131,7 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
         async Task<T> CallOneAsync(string address)
         {
             T reply = await call(transport.At(address)).WaitAsync(AttemptTimeout, time);
-            _lastAnswered = address;
+            _lastAnsweredAddress = address;
             return reply;
         }
     }
@@ -149,23 +150,23 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
     }
 
     // Returns the first call that succeeds within the timeout, or null.
-    private async Task<Task<T>?> FindReplyAsync<T>(List<Task<T>> calls, TimeSpan timeout)
+    private async Task<Task<T>?> WaitForSuccessAsync<T>(List<Task<T>> calls, TimeSpan timeout)
     {
         try
         {
-            return await FindAsync([.. calls]).WaitAsync(timeout, time);
+            return await FirstSuccessAsync([.. calls]).WaitAsync(timeout, time);
         }
         catch (TimeoutException)
         {
             return null;
         }
 
-        static async Task<Task<T>?> FindAsync(List<Task<T>> open)
+        static async Task<Task<T>?> FirstSuccessAsync(List<Task<T>> pendingCalls)
         {
-            while (open.Count > 0)
+            while (pendingCalls.Count > 0)
             {
-                Task<T> done = await Task.WhenAny(open);
-                open.Remove(done);
+                Task<T> done = await Task.WhenAny(pendingCalls);
+                pendingCalls.Remove(done);
                 if (done.IsCompletedSuccessfully)
                 {
                     return done;

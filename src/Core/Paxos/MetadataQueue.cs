@@ -4,7 +4,7 @@ namespace Diststore.Core.Paxos;
 
 /// <summary>
 /// Reads and changes the cluster metadata for all callers, one Paxos round at a time. Changes that arrive during a
-/// round share the next one, so that they do not compete. Voter's scheduler only.
+/// round share the next one, so that they do not compete. Runs only on the voter's scheduler.
 /// </summary>
 internal sealed class MetadataQueue
 {
@@ -54,6 +54,7 @@ internal sealed class MetadataQueue
             return value;
         }
 
+        // A plain read found no value on which a majority agrees. A round without a change settles the value.
         ChangeReply reply = await ChangeAsync(change: null);
         return reply.Value;
     }
@@ -62,6 +63,7 @@ internal sealed class MetadataQueue
     {
         while (_waiting.Count > 0)
         {
+            // The round applies all waiting changes, one after the other, and proposes the result as one value.
             List<WaitingChange> round = _waiting;
             _waiting = [];
             try
@@ -88,6 +90,8 @@ internal sealed class MetadataQueue
 
         public Task<ChangeReply> Reply => _reply.Task;
 
+        // Returns the value with this change, or unchanged if the change is refused. The proposer calls it for each
+        // attempt, and the last call decides the outcome.
         public MetadataValue Apply(MetadataValue value)
         {
             if (change is null)

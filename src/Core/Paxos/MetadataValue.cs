@@ -27,7 +27,9 @@ public sealed record MetadataDocument(Guid Tag, byte[] Content)
 }
 
 /// <summary>The one value that the voters keep.</summary>
-/// <param name="Register">A random id that was drawn with the first value.</param>
+/// <param name="Register">
+/// The id of the cluster metadata, drawn at random with its first value. Paxos calls such a value a register.
+/// </param>
 /// <param name="Voters">The voters that keep it.</param>
 /// <param name="Membership">Orleans' membership table.</param>
 /// <param name="View">The masters' view.</param>
@@ -41,14 +43,17 @@ public sealed record MetadataValue(Guid Register, VoterSet Voters, MetadataDocum
         kind == DocumentKind.View ? this with { View = document } : this with { Membership = document };
 }
 
-/// <summary>A change of the cluster metadata. It can be repeated: the tag tells whether it was done.</summary>
+/// <summary>
+/// A change of the cluster metadata. It can safely be repeated, because it recognizes a value that already has it.
+/// </summary>
 /// <param name="Tag">A random id that the caller draws for this change.</param>
 [JsonDerivedType(typeof(DocumentChange), "document")]
 [JsonDerivedType(typeof(VotersChange), "voters")]
 public abstract record MetadataChange(Guid Tag)
 {
     /// <summary>
-    /// Returns the changed value, the same one if it was changed already, or null if the condition fails.
+    /// Returns the value with this change, or the same value if it has the change already. Returns null if the change
+    /// is refused, for example because the value is not the expected one.
     /// </summary>
     internal abstract MetadataValue? Apply(MetadataValue value);
 }
@@ -79,7 +84,7 @@ public sealed record DocumentChange(Guid Tag, DocumentKind Kind, Guid Expected, 
 
 /// <summary>Replaces the voters.</summary>
 /// <param name="Tag">The tag of this change.</param>
-/// <param name="Expected">The number of the set of voters to replace.</param>
+/// <param name="Expected">The <see cref="VoterSet.Number"/> of the set of voters to replace.</param>
 /// <param name="Members">The new voters. The change begins only if a majority of them answers with these ids.</param>
 public sealed record VotersChange(Guid Tag, long Expected, VoterId[] Members) : MetadataChange(Tag)
 {
@@ -97,6 +102,7 @@ public sealed record VotersChange(Guid Tag, long Expected, VoterId[] Members) : 
             return null;
         }
 
+        // The first step of the change: the new and the former voters must agree together, see VoterSet.
         var joint = new VoterSet(Expected + 1, Members, Leaving: value.Voters.Members);
         return value with { Voters = joint };
     }

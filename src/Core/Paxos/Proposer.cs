@@ -4,12 +4,12 @@ using Diststore.Core.Model;
 namespace Diststore.Core.Paxos;
 
 /// <summary>
-/// Reads and changes the cluster metadata by asking a majority of its voters. One change at a time. Voter's scheduler
-/// only.
+/// Reads and changes the cluster metadata by asking a majority of its voters, as the proposer of CASPaxos. A value is
+/// chosen once a majority has accepted it. One change at a time. Runs only on the voter's scheduler.
 /// </summary>
 /// <param name="context">The voter's services.</param>
-/// <param name="own">The voter of this process.</param>
-internal sealed class Proposer(VoterContext context, Voter own)
+/// <param name="ownVoter">The voter of this process.</param>
+internal sealed class Proposer(VoterContext context, Voter ownVoter)
 {
     /// <summary>The timeout of one call to a voter.</summary>
     public static readonly TimeSpan ReplyTimeout = TimeSpan.FromMilliseconds(500);
@@ -20,30 +20,34 @@ internal sealed class Proposer(VoterContext context, Voter own)
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan MaxPause = TimeSpan.FromMilliseconds(500);
 
-    private volatile VoterId[] _silent = [];
+    private volatile VoterId[] _silentVoters = [];
 
-    // The new addresses of voters that no longer answer at their stored ones. See FindMoved.
-    private volatile IReadOnlyDictionary<VoterId, string> _moved = new Dictionary<VoterId, string>();
+    // The new addresses of voters that no longer answer at their stored ones. See FindNewAddresses.
+    private volatile IReadOnlyDictionary<VoterId, string> _newAddresses = new Dictionary<VoterId, string>();
 
     // These three hold the result of the last DescribeAllAsync.
-    private Dictionary<string, VoterInfo> _found = []; // the processes that answered, by address
-    private string[] _foreign = []; // the addresses at which another cluster answered
+    private Dictionary<string, VoterInfo> _infoByAddress = []; // the processes that answered, by address
+    private string[] _foreignAddresses = []; // the addresses at which another cluster answered
     private Guid _metadataId; // see FindMetadataId
 
     private long _highestBallotNumber;
 
     /// <summary>
-    /// A random id of this process. It keeps ballots unique across restarts, although their number is not on disk.
+    /// A random id of this process. It is a part of each ballot. So ballots stay unique although a restarted process
+    /// may use a ballot number again.
     /// </summary>
     public Guid Incarnation { get; } = RandomIds.Create(context.Random);
 
     /// <summary>The voters that did not answer the last call. Thread-safe.</summary>
-    public IReadOnlyList<VoterId> Silent => _silent;
+    public IReadOnlyList<VoterId> Silent => _silentVoters;
 
-    /// <summary>Returns the current value, if a majority has it without a pending change, or null.</summary>
+    /// <summary>
+    /// Reads the current value without a Paxos round. Returns null if no majority agrees on a value, or if the voters
+    /// have changed or are changing. The caller then needs a round.
+    /// </summary>
     public async Task<MetadataValue?> TryReadAsync()
     {
-        if (own.Known?.Voters is not { } voters)
+        if (ownVoter.Known?.Voters is not { } voters)
         {
             return null;
         }
@@ -71,12 +75,12 @@ internal sealed class Proposer(VoterContext context, Voter own)
     /// <exception cref="MetadataUnavailableException">No majority answers in time. The outcome is unknown.</exception>
     public async Task<MetadataValue> ChangeAsync(Func<MetadataValue, MetadataValue> edit)
     {
-        var change = new ChangeInProgress(edit) { Asked = own.Known?.Voters };
+        var change = new ChangeInProgress(edit) { VotersToAsk = ownVoter.Known?.Voters };
         long began = context.Time.GetTimestamp();
         TimeSpan pause = FirstPause;
         while (true)
         {
-            change.Asked ??= await FindVotersAsync();
+            change.VotersToAsk ??= await FindVotersAsync();
             bool hasMajority = await RunRoundAsync(change);
             if (change.IsComplete)
             {
@@ -85,12 +89,14 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
             if (context.Time.GetElapsedTime(began) + pause > Timeout)
             {
+                // The caller's change has succeeded, and only the last steps of a change of the voters are open. A
+                // later round completes them.
                 if (change.Chosen is { } chosen)
                 {
                     return chosen;
                 }
 
-                string missing = TextOf(change.Asked!.All.Intersect(_silent));
+                string missing = AddressListOf(change.VotersToAsk!.All.Intersect(_silentVoters));
                 throw new MetadataUnavailableException($"no majority of the voters answers; missing: {missing}");
             }
 
@@ -98,23 +104,26 @@ internal sealed class Proposer(VoterContext context, Voter own)
             {
                 await Task.Delay(pause * context.Random.NextDouble(), context.Time);
                 pause = pause * 2 < MaxPause ? pause * 2 : MaxPause;
-                change.Asked = null;
+                change.VotersToAsk = null; // the next attempt looks for the voters again
             }
         }
     }
 
-    // The empty view gets the metadata's id as its tag. Otherwise an election that read an empty view before the
-    // metadata was lost could store its view in the next generation, although the nodes have a view by then.
+    // Returns the value with which the metadata begins. Its empty view gets the metadata's id as the tag for
+    // compare-and-swap. With a constant tag, this could happen: an election reads the empty view and is delayed. The
+    // metadata is lost, and an operator starts it anew. The old election then stores its view, although the nodes have
+    // another view by then.
     private MetadataValue FirstValue(VoterSet voters)
     {
         Guid id = _metadataId != Guid.Empty ? _metadataId : RandomIds.Create(context.Random);
         return new MetadataValue(id, voters, MetadataDocument.None, MetadataDocument.None with { Tag = id });
     }
 
-    // One round with a new ballot: promises, then the next value. Returns false if no majority took part.
+    // Runs one Paxos round with a new ballot: collects promises, then asks the voters to accept the next value. Returns
+    // false if no majority took part.
     private async Task<bool> RunRoundAsync(ChangeInProgress change)
     {
-        VoterSet asked = change.Asked!;
+        VoterSet asked = change.VotersToAsk!;
         _highestBallotNumber++;
         var ballot = new Ballot(_highestBallotNumber, Incarnation);
         VoterReply[] promises = await AskAsync(asked, (voter, id) => voter.PrepareAsync(id, ballot));
@@ -128,7 +137,7 @@ internal sealed class Proposer(VoterContext context, Voter own)
         MetadataValue? newest = promises.MaxBy(static reply => reply.Accepted)!.Value;
         if (newest is not null && newest.Voters != asked && newest.Voters != asked.Completed)
         {
-            change.Asked = newest.Voters;
+            change.VotersToAsk = newest.Voters;
             return true;
         }
 
@@ -136,7 +145,7 @@ internal sealed class Proposer(VoterContext context, Voter own)
         bool isChosenAlready = ReferenceEquals(next, newest) && IsChosen(asked, promises);
         if (!isChosenAlready)
         {
-            IReadOnlyDictionary<Guid, long> counts = own.CountsOf(next.Voters);
+            IReadOnlyDictionary<Guid, long> counts = ownVoter.CountsOf(next.Voters);
             var allCallsEnded = new TaskCompletionSource();
             VoterReply[] accepted = await AskAsync(
                 asked,
@@ -152,58 +161,63 @@ internal sealed class Proposer(VoterContext context, Voter own)
         }
 
         // If this process cannot write, the others still have the value.
-        await TryAsync(() => own.RememberAsync(ballot, next));
+        await CallOrNullAsync(() => ownVoter.RememberAsync(ballot, next));
         change.OnChosen(next);
         return true;
     }
 
-    // Sends the voters each other's write counts after a change. With them, they can detect a voter whose disk is
-    // restored to a state before this change. The change does not wait for this.
+    // Sends the voters each other's write counts (how often each has written its state to disk) after a change. With
+    // them, they can detect a voter whose disk is restored to a state before this change. The change does not wait for
+    // this.
     private async Task SendCountsAsync(VoterSet asked, VoterSet next, Task allCallsEnded)
     {
         await allCallsEnded;
-        IReadOnlyDictionary<Guid, long> counts = own.CountsOf(next);
+        IReadOnlyDictionary<Guid, long> counts = ownVoter.CountsOf(next);
         await AskAsync(asked, (voter, id) => voter.KeepCountsAsync(id, counts));
     }
 
     /// <summary>Remembers whether a voter answers.</summary>
     public void OnContact(VoterId voter, bool hasAnswered)
     {
-        bool wasSilent = _silent.Contains(voter);
+        bool wasSilent = _silentVoters.Contains(voter);
         if (hasAnswered && wasSilent)
         {
-            _silent = [.. _silent.Except([voter])];
+            _silentVoters = [.. _silentVoters.Except([voter])];
         }
         else if (!hasAnswered && !wasSilent)
         {
-            _silent = [.. _silent.Where(other => other.Address != voter.Address), voter];
+            // An earlier voter at the same address has been replaced by this one, so it leaves the list.
+            _silentVoters = [.. _silentVoters.Where(other => other.Address != voter.Address), voter];
         }
     }
 
     /// <summary>
-    /// Asks all listed addresses and the known voters for their ids, then the voters that these know. The result has
-    /// null for each process that does not answer, belongs to another cluster, or has an older generation of the
-    /// metadata. If another process has a newer generation, this one joins it.
+    /// Asks the processes at the addresses in the settings, and the known voters, for their ids. Then asks any further
+    /// voters that the replies name. The result begins with the addresses in the settings, in their order. It has null
+    /// for each process that does not answer, belongs to another cluster, or has an older generation of the metadata. A
+    /// generation begins when an operator starts the metadata anew. If another process has a newer generation, this
+    /// process discards its metadata and joins that generation.
     /// </summary>
     public async Task<VoterInfo?[]> DescribeAllAsync(Guid asking)
     {
-        string[] addresses = [.. context.Listed.Union(AddressesIn(own.NewestKnown))];
+        string[] addresses = [.. context.Listed.Union(AddressesIn(ownVoter.NewestKnown))];
         VoterInfo?[] replies = await Task.WhenAll(addresses.Select(address => DescribeAsync(address, asking)));
-        string[] further = [.. AddressesIn(FindNewest(replies)).Except(addresses)];
-        if (further.Length > 0)
+        string[] furtherAddresses = [.. AddressesIn(FindNewest(replies)).Except(addresses)];
+        if (furtherAddresses.Length > 0)
         {
-            VoterInfo?[] furtherReplies = await Task.WhenAll(further.Select(address => DescribeAsync(address, asking)));
+            VoterInfo?[] furtherReplies = await Task.WhenAll(furtherAddresses.Select(address => DescribeAsync(address, asking)));
             replies = [.. replies, .. furtherReplies];
-            addresses = [.. addresses, .. further];
+            addresses = [.. addresses, .. furtherAddresses];
         }
 
         _metadataId = FindMetadataId(replies);
-        _foreign = [.. addresses.Where((_, i) => IsForeign(replies[i]))];
+        _foreignAddresses = [.. addresses.Where((_, i) => IsForeign(replies[i]))];
         VoterInfo?[] found = [.. replies.Select(info => IsForeign(info) ? null : info)];
         long generation = found.Max(static info => info?.Generation ?? 0);
-        VoterInfo? self = await TryAsync(() => own.StartNewClusterAsync(generation));
+        // This changes nothing unless the generation is newer than that of this process.
+        VoterInfo? self = await CallOrNullAsync(() => ownVoter.StartNewClusterAsync(generation));
 
-        _found = [];
+        _infoByAddress = [];
         for (int i = 0; i < found.Length; i++)
         {
             // The earlier reply of this process is out of date if it has just joined a newer generation.
@@ -215,7 +229,7 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
             if (found[i] is { } info && info.Generation == generation)
             {
-                _found.Add(addresses[i], info);
+                _infoByAddress.Add(addresses[i], info);
             }
             else
             {
@@ -226,11 +240,17 @@ internal sealed class Proposer(VoterContext context, Voter own)
         return found;
     }
 
-    /// <summary>Returns whether an address leads to this process. Another process may have been there before.</summary>
+    /// <summary>
+    /// Returns whether an address leads to this process: it is the address at which it listens, or this process
+    /// answered there in the last <see cref="DescribeAllAsync"/>.
+    /// </summary>
     public bool LeadsHere(string address) =>
-        address == context.Address || _found.GetValueOrDefault(address)?.Incarnation == Incarnation;
+        address == context.Address || _infoByAddress.GetValueOrDefault(address)?.Incarnation == Incarnation;
 
-    /// <summary>Returns the address of this process for the cluster metadata. Prefers a listed address.</summary>
+    /// <summary>
+    /// Returns the address under which the cluster metadata should name this process. Prefers an address that the
+    /// settings list.
+    /// </summary>
     /// <param name="slot">The member of the voter set that this process is or replaces, if any.</param>
     public string FindAddress(VoterId? slot)
     {
@@ -244,25 +264,26 @@ internal sealed class Proposer(VoterContext context, Voter own)
             return context.Address;
         }
 
-        // A listed host name stays, because it may not resolve to this process yet.
+        // If the member's address is a host name from the settings, it is kept even if it does not lead here. DNS may
+        // not resolve it to this process yet.
         bool isListedHostName = context.Listed.Contains(slot.Address) && !IPEndPoint.TryParse(slot.Address, out _);
         return LeadsHere(slot.Address) || isListedHostName ? slot.Address : context.Address;
     }
 
     /// <summary>Returns the address at which a voter answers. Thread-safe.</summary>
-    public string AddressOf(VoterId voter) => _moved.GetValueOrDefault(voter, voter.Address);
+    public string AddressOf(VoterId voter) => _newAddresses.GetValueOrDefault(voter, voter.Address);
 
     /// <summary>Returns the newest voters that this process or any of the others knows.</summary>
     public KnownVoters? FindNewest(IEnumerable<VoterInfo?> others) =>
         others
             .Select(static info => info?.Known)
-            .Append(own.NewestKnown)
+            .Append(ownVoter.NewestKnown)
             .OfType<KnownVoters>()
             .MaxBy(static known => known.Ballot);
 
     /// <summary>Asks the process at an address for its ids. Returns null if it does not answer.</summary>
     public Task<VoterInfo?> DescribeAsync(string address, Guid asking) =>
-        TryAsync(() => At(address).DescribeAsync(asking));
+        CallOrNullAsync(() => VoterAt(address).DescribeAsync(asking));
 
     /// <summary>
     /// Throws if all other processes that answer belong to another cluster. Otherwise this process would stay alone,
@@ -274,10 +295,10 @@ internal sealed class Proposer(VoterContext context, Voter own)
     {
         VoterInfo?[] found = await DescribeAllAsync(Guid.Empty);
         bool isAlone = found.All(info => info is null || info.Id == id);
-        if (_foreign.Length > 0 && isAlone)
+        if (_foreignAddresses.Length > 0 && isAlone)
         {
             throw new MetadataUnavailableException(
-                ForeignText + "; to join that one, delete the folder voter in Data:Path on this node"
+                ForeignClusterMessage + "; to join that one, delete the folder voter in Data:Path on this node"
             );
         }
     }
@@ -288,13 +309,13 @@ internal sealed class Proposer(VoterContext context, Voter own)
         VoterId[] all = [.. voters.All];
         VoterInfo?[] found = await Task.WhenAll(all.Select(voter => DescribeAsync(voter.Address, Guid.Empty)));
         List<VoterId> silent = [];
-        List<VoterId> changed = []; // their address answers with another id
+        List<VoterId> replaced = []; // their address answers with another id
         HashSet<Guid> mayVoteAgain = [];
         for (int i = 0; i < all.Length; i++)
         {
             // A voter that is silent at its stored address may have answered at another one.
             VoterId voter = all[i];
-            VoterInfo? info = found[i] ?? _found.Values.FirstOrDefault(other => other.Id == voter.Id);
+            VoterInfo? info = found[i] ?? _infoByAddress.Values.FirstOrDefault(other => other.Id == voter.Id);
             if (info is null)
             {
                 silent.Add(voter);
@@ -306,19 +327,19 @@ internal sealed class Proposer(VoterContext context, Voter own)
             }
             else
             {
-                changed.Add(voter);
+                replaced.Add(voter);
             }
         }
 
         string text = "no majority of the voters answers";
-        if (own.Problem is { } problem)
+        if (ownVoter.Problem is { } problem)
         {
             text += $"; the voter of this node cannot write its state: {problem}";
         }
 
         if (silent.Count > 0)
         {
-            text += $"; start the nodes at {TextOf(silent)}";
+            text += $"; start the nodes at {AddressListOf(silent)}";
         }
 
         if (!voters.HasMajority(mayVoteAgain))
@@ -326,22 +347,22 @@ internal sealed class Proposer(VoterContext context, Voter own)
             text += silent.Count > 0 ? " first; then run 'diststore voters new'" : "; run 'diststore voters new'";
         }
 
-        if (changed.Count > 0)
+        if (replaced.Count > 0)
         {
             text += "; these lost their folder or were restored to an earlier state, and do not count yet: ";
-            text += TextOf(changed);
+            text += AddressListOf(replaced);
         }
 
         return text;
     }
 
-    private static string TextOf(IEnumerable<VoterId> voters) =>
+    private static string AddressListOf(IEnumerable<VoterId> voters) =>
         string.Join(", ", voters.Select(static voter => voter.Address).Distinct().Order(StringComparer.Ordinal));
 
     private static IEnumerable<string> AddressesIn(KnownVoters? known) =>
         known?.Voters.All.Select(static voter => voter.Address) ?? [];
 
-    private string ForeignText => $"{string.Join(", ", _foreign)} belongs to another cluster";
+    private string ForeignClusterMessage => $"{string.Join(", ", _foreignAddresses)} belongs to another cluster";
 
     private bool IsForeign(VoterInfo? info) =>
         info is not null && info.Register != Guid.Empty && info.Register != _metadataId;
@@ -349,9 +370,9 @@ internal sealed class Proposer(VoterContext context, Voter own)
     // Returns the id of this process's metadata. Without one, returns the id that the others agree on, or empty.
     private Guid FindMetadataId(VoterInfo?[] found)
     {
-        if (own.MetadataId != Guid.Empty)
+        if (ownVoter.MetadataId != Guid.Empty)
         {
-            return own.MetadataId;
+            return ownVoter.MetadataId;
         }
 
         IEnumerable<Guid> ids = found.OfType<VoterInfo>().Select(static info => info.Register);
@@ -366,20 +387,21 @@ internal sealed class Proposer(VoterContext context, Voter own)
         VoterInfo?[] found = await DescribeAllAsync(Guid.Empty);
         if (FindNewest(found) is { } newest)
         {
-            _moved = FindMoved(newest.Voters);
+            _newAddresses = FindNewAddresses(newest.Voters);
             return newest.Voters;
         }
 
-        if (own.Problem is { } problem)
+        if (ownVoter.Problem is { } problem)
         {
             throw new MetadataUnavailableException($"the voter of this node cannot write its state: {problem}");
         }
 
-        if (_foreign.Length > 0)
+        if (_foreignAddresses.Length > 0)
         {
-            throw new MetadataUnavailableException(ForeignText);
+            throw new MetadataUnavailableException(ForeignClusterMessage);
         }
 
+        // DescribeAllAsync returns the replies of the listed addresses first, in the same order.
         string[] silent = [.. context.Listed.Where((_, i) => found[i] is null)];
         if (silent.Length > 0)
         {
@@ -419,8 +441,9 @@ internal sealed class Proposer(VoterContext context, Voter own)
     }
 
     // Returns the voters' new addresses if no majority answers at the stored ones, for instance because all machines
-    // have moved. Every voter must answer then. Otherwise a copied folder could be a part of a second majority.
-    private Dictionary<VoterId, string> FindMoved(VoterSet voters)
+    // have moved. Every voter must then answer at an address from the settings; if one does not, the result is empty.
+    // Otherwise copies of some voters' folders could form a second majority beside the original voters.
+    private Dictionary<VoterId, string> FindNewAddresses(VoterSet voters)
     {
         VoterId[] all = [.. voters.All];
         var unmoved = all.Where(voter => IsAt(voter.Address, voter)).Select(static voter => voter.Id).ToHashSet();
@@ -443,7 +466,7 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
         return moved;
 
-        bool IsAt(string address, VoterId voter) => _found.GetValueOrDefault(address)?.Id == voter.Id;
+        bool IsAt(string address, VoterId voter) => _infoByAddress.GetValueOrDefault(address)?.Id == voter.Id;
     }
 
     // Calls all voters, and returns the granted replies once they are a majority or all calls have ended. The other
@@ -455,26 +478,27 @@ internal sealed class Proposer(VoterContext context, Voter own)
     )
     {
         var granted = new Dictionary<Guid, VoterReply>();
-        var end = new TaskCompletionSource();
+        var majorityOrAllEnded = new TaskCompletionSource();
         VoterId[] all = [.. voters.All];
-        int open = all.Length;
+        int pendingCalls = all.Length;
         foreach (VoterId voter in all)
         {
             _ = AskOneAsync(voter);
         }
 
-        await end.Task;
+        await majorityOrAllEnded.Task;
         return [.. granted.Values];
 
         async Task AskOneAsync(VoterId voter)
         {
-            VoterReply? reply = await TryAsync(() => call(At(AddressOf(voter)), voter.Id));
-            open--;
+            VoterReply? reply = await CallOrNullAsync(() => call(VoterAt(AddressOf(voter)), voter.Id));
+            pendingCalls--;
+            // A reply with another id comes from a process that is not this voter, or may not vote yet.
             bool hasAnswered = reply?.Voter == voter.Id;
             OnContact(voter, hasAnswered);
             if (hasAnswered)
             {
-                own.OnCount(voter.Id, reply!.Syncs);
+                ownVoter.OnCount(voter.Id, reply!.Syncs);
                 _highestBallotNumber = Math.Max(_highestBallotNumber, reply.Promised.Number);
                 if (reply.IsGranted)
                 {
@@ -482,21 +506,21 @@ internal sealed class Proposer(VoterContext context, Voter own)
                 }
             }
 
-            if (open == 0)
+            if (pendingCalls == 0)
             {
                 allCallsEnded?.TrySetResult();
             }
 
-            if (open == 0 || voters.HasMajority(granted.Keys.ToHashSet()))
+            if (pendingCalls == 0 || voters.HasMajority(granted.Keys.ToHashSet()))
             {
-                end.TrySetResult();
+                majorityOrAllEnded.TrySetResult();
             }
         }
     }
 
-    private IVoter At(string address) => address == context.Address ? own : context.Transport.At(address);
+    private IVoter VoterAt(string address) => address == context.Address ? ownVoter : context.Transport.At(address);
 
-    private async Task<T?> TryAsync<T>(Func<Task<T>> call)
+    private async Task<T?> CallOrNullAsync<T>(Func<Task<T>> call)
         where T : class
     {
         try
@@ -519,6 +543,7 @@ internal sealed class Proposer(VoterContext context, Voter own)
         && replies.All(reply => reply.Accepted == replies[0].Accepted)
         && replies[0].Value is not null;
 
+    // The state of one ChangeAsync across its rounds. A change of a document needs one successful round.
     // A change of the voters takes three more rounds, as in Raft's joint consensus:
     // 1. The members and the leaving voters accept the value that names both.
     // 2. They accept the value that names only the members.
@@ -528,7 +553,7 @@ internal sealed class Proposer(VoterContext context, Voter own)
         private VoterSet? _lastChosenBy; // the voters of the last successful round
 
         /// <summary>The voters to ask next; null if they are unknown.</summary>
-        public VoterSet? Asked { get; set; }
+        public VoterSet? VotersToAsk { get; set; }
 
         /// <summary>The chosen value with the caller's change.</summary>
         public MetadataValue? Chosen { get; private set; }
@@ -538,25 +563,30 @@ internal sealed class Proposer(VoterContext context, Voter own)
         /// <summary>Returns the value to propose, given the newest accepted one.</summary>
         public MetadataValue Next(MetadataValue value)
         {
-            if (Asked!.Completed is { } completed)
+            // Completed is set while the voters are changing. The round is then step 1 or 2 above, and the caller's
+            // edit is not applied in it.
+            if (VotersToAsk!.Completed is { } completed)
             {
-                bool isJointValueChosen = _lastChosenBy == Asked;
+                bool isJointValueChosen = _lastChosenBy == VotersToAsk;
                 return isJointValueChosen ? value with { Voters = completed } : value;
             }
 
             return Chosen is null ? edit(value) : value;
         }
 
+        /// <summary>Records that a majority of the asked voters has accepted a value.</summary>
         public void OnChosen(MetadataValue value)
         {
-            if (Asked!.Completed is null)
+            // Only a round outside a change of the voters has applied the caller's edit. If that edit names other
+            // voters, the three steps above must follow.
+            if (VotersToAsk!.Completed is null)
             {
                 Chosen ??= value;
-                IsComplete = value.Voters == Asked;
+                IsComplete = value.Voters == VotersToAsk;
             }
 
-            _lastChosenBy = Asked;
-            Asked = value.Voters;
+            _lastChosenBy = VotersToAsk;
+            VotersToAsk = value.Voters;
         }
     }
 }

@@ -6,7 +6,9 @@ namespace Diststore.Core.Paxos;
 
 /// <summary>The settings and services of a voter.</summary>
 /// <param name="Address">The address at which this process listens. Host names may lead to it too.</param>
-/// <param name="Listed">The addresses of the first voters, the same at all processes.</param>
+/// <param name="Listed">
+/// The addresses that the settings list for the first voters. They are the same at all processes.
+/// </param>
 /// <param name="Transport">Connects to the others.</param>
 /// <param name="Storage">Keeps the state.</param>
 /// <param name="Time">The clock.</param>
@@ -29,7 +31,10 @@ public sealed record VoterContext(
 /// </summary>
 public sealed partial class Voter : IVoter
 {
-    /// <summary>The maximum number of members whose reports are kept. The oldest report is dropped first.</summary>
+    /// <summary>
+    /// The maximum number of cluster members whose reports that they are alive are kept. The oldest report is dropped
+    /// first.
+    /// </summary>
     public const int MaxMembers = 1000;
 
     private readonly VoterContext _context;
@@ -37,16 +42,17 @@ public sealed partial class Voter : IVoter
     private readonly Proposer _proposer;
     private readonly MetadataQueue _queue;
     private readonly SingleFlight<bool> _saves;
-    private readonly SingleFlight<bool> _starts;
-    private readonly Dictionary<string, SignOfLife> _alive = new(StringComparer.Ordinal);
-    private readonly DateTime _started;
+    private readonly SingleFlight<bool> _attemptsToStartVoting;
+    private readonly Dictionary<string, SignOfLife> _signsOfLife = new(StringComparer.Ordinal);
+    private readonly DateTime _startedAt;
 
-    // The write count of each voter, as far as this process knows. See VoterState.Syncs.
-    private readonly Dictionary<Guid, long> _counts;
+    // The write count of each voter, as far as this process knows: how often that voter has written its state to disk
+    // (VoterState.Syncs). A voter whose own count is lower than the others remember has a restored disk.
+    private readonly Dictionary<Guid, long> _writeCounts;
     private readonly RetryLog _saveFailures = new();
     private VoterState _state;
-    private VoterState? _saved;
-    private bool _mayVote;
+    private VoterState? _savedState;
+    private bool _mayVote; // false until the check for a restored disk has ended, see TryStartVotingOnceAsync
 
     /// <summary>
     /// Creates a voter from its state on disk. If <paramref name="state"/> is null, the voter is new.
@@ -56,17 +62,19 @@ public sealed partial class Voter : IVoter
         ArgumentNullException.ThrowIfNull(context);
         _context = context;
         _log = context.Log;
-        _saved = state;
+        _savedState = state;
         _state = state ?? new VoterState(RandomIds.Create(context.Random));
-        _started = context.Time.GetUtcNow().UtcDateTime;
+        _startedAt = context.Time.GetUtcNow().UtcDateTime;
         _saves = new SingleFlight<bool>(SaveOnceAsync);
-        _starts = new SingleFlight<bool>(TryStartOnceAsync);
-        _counts = new Dictionary<Guid, long>(_state.Counts ?? new Dictionary<Guid, long>());
+        _attemptsToStartVoting = new SingleFlight<bool>(TryStartVotingOnceAsync);
+        _writeCounts = new Dictionary<Guid, long>(_state.Counts ?? new Dictionary<Guid, long>());
         _proposer = new Proposer(context, this);
         _queue = new MetadataQueue(_proposer);
     }
 
-    /// <summary>The newest voters that this process knows. Thread-safe.</summary>
+    /// <summary>
+    /// The voters of the newest value that this process knows a majority to have accepted. Thread-safe.
+    /// </summary>
     public KnownVoters? Known => _state.Known;
 
     /// <summary>
@@ -117,7 +125,10 @@ public sealed partial class Voter : IVoter
 
     private Guid Id => _state.Id;
 
-    /// <summary>The newest voters that this process knows, even if no majority has accepted their value.</summary>
+    /// <summary>
+    /// The newer of <see cref="Known"/> and the voters in the value that this voter accepted last. A majority may never
+    /// have accepted that value.
+    /// </summary>
     internal KnownVoters? NewestKnown
     {
         get
@@ -133,8 +144,9 @@ public sealed partial class Voter : IVoter
     }
 
     /// <summary>
-    /// Starts to vote, and updates the slot of this process in the voter set. If its disk was lost or restored, it
-    /// replaces the former voter at its address. If it has moved, it stores its new address.
+    /// Starts to vote, and updates the slot of this process: the member of the voter set that it is or replaces. If its
+    /// disk was lost or restored, it replaces the former voter at its address. If it has moved, it stores its new
+    /// address.
     /// </summary>
     /// <returns>False if the slot needs an update that did not succeed. The caller should try again.</returns>
     /// <exception cref="MetadataUnavailableException">No majority answers. The message says what to do.</exception>
@@ -142,9 +154,9 @@ public sealed partial class Voter : IVoter
     {
         await _proposer.CheckClusterAsync(Id);
         MetadataValue? value = null;
-        if (await TryStartAsync())
+        if (await TryStartVotingAsync())
         {
-            value = await TryGetAsync();
+            value = await GetOrNullAsync();
         }
 
         if (value is null)
@@ -168,6 +180,7 @@ public sealed partial class Voter : IVoter
 
         slot ??= voters.Members.FirstOrDefault(voter => _proposer.LeadsHere(voter.Address));
         var own = new VoterId(_proposer.FindAddress(slot), Id);
+        // Without a slot, this process is not one of the voters, so there is nothing to update.
         if (slot is null || slot == own)
         {
             return true;
@@ -190,9 +203,9 @@ public sealed partial class Voter : IVoter
     {
         // The id may become a part of the first value, so it has to be on disk.
         await SaveAsync();
-        if (Known?.Voters.Members.FirstOrDefault(voter => voter.Id == asking) is { } starting)
+        if (Known?.Voters.Members.FirstOrDefault(voter => voter.Id == asking) is { } askingVoter)
         {
-            _proposer.OnContact(starting, hasAnswered: true);
+            _proposer.OnContact(askingVoter, hasAnswered: true);
         }
 
         return new VoterInfo(
@@ -200,7 +213,7 @@ public sealed partial class Voter : IVoter
             _proposer.Incarnation,
             _context.Listed,
             NewestKnown,
-            _counts.GetValueOrDefault(asking),
+            _writeCounts.GetValueOrDefault(asking),
             _state.Generation,
             MetadataId
         );
@@ -221,14 +234,14 @@ public sealed partial class Voter : IVoter
     /// <inheritdoc/>
     public async Task<VoterReply> ReadAcceptedAsync(Guid voter)
     {
-        bool isGranted = await TryStartAsync() && voter == Id;
+        bool isGranted = await TryStartVotingAsync() && voter == Id;
         return await ReplyAsync(isGranted);
     }
 
     /// <inheritdoc/>
     public async Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot)
     {
-        bool isGranted = await TryStartAsync() && voter == Id && ballot > _state.Promised;
+        bool isGranted = await TryStartVotingAsync() && voter == Id && ballot > _state.Promised;
         if (isGranted)
         {
             _state = _state with { Promised = ballot };
@@ -245,11 +258,11 @@ public sealed partial class Voter : IVoter
         IReadOnlyDictionary<Guid, long> counts
     )
     {
-        bool isGranted = await TryStartAsync() && voter == Id && ballot >= _state.Promised;
+        bool isGranted = await TryStartVotingAsync() && voter == Id && ballot >= _state.Promised;
         if (isGranted)
         {
             _state = _state with { Promised = ballot, Accepted = ballot, Value = value };
-            KeepCounts(counts);
+            MergeWriteCounts(counts);
         }
 
         VoterReply reply = await ReplyAsync(isGranted);
@@ -259,10 +272,10 @@ public sealed partial class Voter : IVoter
     /// <inheritdoc/>
     public async Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts)
     {
-        bool isGranted = await TryStartAsync() && voter == Id;
+        bool isGranted = await TryStartVotingAsync() && voter == Id;
         if (isGranted)
         {
-            KeepCounts(counts);
+            MergeWriteCounts(counts);
         }
 
         VoterReply reply = await ReplyAsync(isGranted);
@@ -281,17 +294,19 @@ public sealed partial class Voter : IVoter
     {
         if (own is not null)
         {
-            _alive[own.Member] = own;
-            if (_alive.Count > MaxMembers)
+            _signsOfLife[own.Member] = own;
+            if (_signsOfLife.Count > MaxMembers)
             {
-                _alive.Remove(_alive.Values.MinBy(static sign => sign.Time)!.Member);
+                _signsOfLife.Remove(_signsOfLife.Values.MinBy(static sign => sign.Time)!.Member);
             }
         }
 
-        return Task.FromResult(new SignsOfLife(_started, [.. _alive.Values]));
+        return Task.FromResult(new SignsOfLife(_startedAt, [.. _signsOfLife.Values]));
     }
 
-    /// <summary>Remembers the voters of a chosen value, so that this process finds them after a restart.</summary>
+    /// <summary>
+    /// Remembers the voters of a value that a majority has accepted, so that this process finds them after a restart.
+    /// </summary>
     internal async Task<VoterState> RememberAsync(Ballot ballot, MetadataValue chosen)
     {
         bool isDifferent = chosen.Voters != Known?.Voters || chosen.Register != MetadataId;
@@ -306,33 +321,33 @@ public sealed partial class Voter : IVoter
     }
 
     /// <summary>Remembers the write count of a voter.</summary>
-    internal void OnCount(Guid voter, long syncs) => _counts[voter] = Math.Max(syncs, _counts.GetValueOrDefault(voter));
+    internal void OnCount(Guid voter, long writeCount) => _writeCounts[voter] = Math.Max(writeCount, _writeCounts.GetValueOrDefault(voter));
 
     /// <summary>Returns the write counts of these voters, as far as this process knows.</summary>
     internal IReadOnlyDictionary<Guid, long> CountsOf(VoterSet voters) =>
-        _counts.Where(count => voters.All.Any(voter => voter.Id == count.Key)).ToDictionary();
+        _writeCounts.Where(count => voters.All.Any(voter => voter.Id == count.Key)).ToDictionary();
 
     private string CurrentAddressOf(VoterId voter) => voter.Id == Id ? _context.Address : _proposer.AddressOf(voter);
 
     // Merges a proposer's write counts into the state. The proposer knows the newest voters, so a voter has left if
     // neither the proposer nor the accepted value names it.
-    private void KeepCounts(IReadOnlyDictionary<Guid, long> counts)
+    private void MergeWriteCounts(IReadOnlyDictionary<Guid, long> counts)
     {
-        foreach ((Guid voter, long syncs) in counts)
+        foreach ((Guid voter, long writeCount) in counts)
         {
-            OnCount(voter, syncs);
+            OnCount(voter, writeCount);
         }
 
         IEnumerable<Guid> acceptedVoters = _state.Value?.Voters.All.Select(static voter => voter.Id) ?? [];
-        Guid[] formerVoters = [.. _counts.Keys.Except(counts.Keys).Except(acceptedVoters)];
+        Guid[] formerVoters = [.. _writeCounts.Keys.Except(counts.Keys).Except(acceptedVoters)];
         foreach (Guid former in formerVoters)
         {
-            _counts.Remove(former);
+            _writeCounts.Remove(former);
         }
 
-        if (_state.Counts is null || _counts.Except(_state.Counts).Any())
+        if (_state.Counts is null || _writeCounts.Except(_state.Counts).Any())
         {
-            _state = _state with { Counts = new Dictionary<Guid, long>(_counts) };
+            _state = _state with { Counts = new Dictionary<Guid, long>(_writeCounts) };
         }
     }
 
@@ -353,7 +368,7 @@ public sealed partial class Voter : IVoter
     }
 
     // Returns null if the voters are known, but no majority of them answers.
-    private async Task<MetadataValue?> TryGetAsync()
+    private async Task<MetadataValue?> GetOrNullAsync()
     {
         try
         {
@@ -365,11 +380,12 @@ public sealed partial class Voter : IVoter
         }
     }
 
-    private Task<bool> TryStartAsync() => _mayVote ? Task.FromResult(true) : _starts.NextAsync();
+    private Task<bool> TryStartVotingAsync() => _mayVote ? Task.FromResult(true) : _attemptsToStartVoting.NextAsync();
 
-    // A voter votes only after a majority, itself included, has answered it. If one of them knows a newer state of this
-    // voter, its disk was restored and has lost promises. This process then becomes a new voter.
-    private async Task<bool> TryStartOnceAsync()
+    // After a start, a voter votes only once a majority, itself included, has answered it. If one of them knows a
+    // higher write count of this voter, this voter's disk was restored and has lost promises. This process then becomes
+    // a new voter.
+    private async Task<bool> TryStartVotingOnceAsync()
     {
         if (_mayVote)
         {
@@ -402,8 +418,9 @@ public sealed partial class Voter : IVoter
     }
 
     // Write counts cannot reveal the restore of a voter that has left, because the others drop its count. But if it
-    // was the only voter, it must have accepted the first step of the next change. So if the voters are more than one
-    // step ahead of what it remembers, its disk was restored.
+    // was the only voter, it must have accepted the first step of the next change of the voters. Each step raises
+    // VoterSet.Number by one. So if the newest number is more than one above the number that it remembers, its disk was
+    // restored.
     private bool HasForgottenChange(VoterSet? remembered, VoterSet? newest)
     {
         if (remembered is null)
@@ -415,8 +432,9 @@ public sealed partial class Voter : IVoter
         return wasOnlyVoter && newest!.Number > remembered.Number + 1;
     }
 
-    // The remembered voters may have been replaced, and then know nothing of this voter's later promises. So a majority
-    // of them suffices only while they are the leaving voters of the newest set.
+    // Returns true if enough voters have answered to rule out an undetected restore. A majority of the newest set
+    // always suffices. The voters that this process remembers may have been replaced, and then know nothing of its
+    // later promises. So a majority of those suffices only while they are the leaving voters of the newest set.
     private static bool HasEnoughAnswers(HashSet<Guid> answered, VoterSet remembered, VoterSet newest)
     {
         if (newest.HasMajority(answered))
@@ -429,6 +447,7 @@ public sealed partial class Voter : IVoter
 
     private async Task<VoterReply> ReplyAsync(bool isGranted)
     {
+        // The reply describes the state before the await, because later changes may not be on disk yet.
         VoterState state = _state;
         await SaveAsync();
         return new VoterReply(
@@ -437,7 +456,7 @@ public sealed partial class Voter : IVoter
             state.Promised,
             state.Accepted,
             state.Value,
-            _saved!.Syncs
+            _savedState!.Syncs
         );
     }
 
@@ -445,11 +464,12 @@ public sealed partial class Voter : IVoter
     {
         // A voter with a state on disk writes only once it may vote. Otherwise a restored voter could catch up with the
         // write count that the others know, and its restore would stay undetected.
-        bool mayWrite = _mayVote || _saved is null;
-        bool hasChanged = !ReferenceEquals(_state, _saved);
+        bool mayWrite = _mayVote || _savedState is null;
+        bool hasChanged = !ReferenceEquals(_state, _savedState);
         return hasChanged && mayWrite ? _saves.NextAsync() : Task.CompletedTask;
     }
 
+    // Always returns true or throws. The result exists only because SingleFlight needs one.
     private async Task<bool> SaveOnceAsync()
     {
         _state = _state with { Syncs = _state.Syncs + 1 };
@@ -469,7 +489,7 @@ public sealed partial class Voter : IVoter
             throw;
         }
 
-        _saved = next;
+        _savedState = next;
         Problem = null;
         _saveFailures.OnSuccess();
         return true;

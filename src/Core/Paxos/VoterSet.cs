@@ -17,7 +17,9 @@ public sealed record VoterId(string Address, Guid Id)
 /// </summary>
 /// <param name="Number">Counts the changes of the voters.</param>
 /// <param name="Members">The voters.</param>
-/// <param name="Leaving">The former voters until the change is complete; empty otherwise.</param>
+/// <param name="Leaving">
+/// All members of the former set, including those that stay, until the change is complete; empty otherwise.
+/// </param>
 public sealed record VoterSet(long Number, VoterId[] Members, VoterId[] Leaving)
 {
     /// <summary>All voters to ask, each once.</summary>
@@ -25,7 +27,8 @@ public sealed record VoterSet(long Number, VoterId[] Members, VoterId[] Leaving)
     public IEnumerable<VoterId> All => Members.Union(Leaving);
 
     /// <summary>
-    /// The set that follows when the leaving voters have left; <see langword="null"/> if there are none.
+    /// The set that completes a change of the voters: the same members, without the leaving voters. It is
+    /// <see langword="null"/> if no change is in progress.
     /// </summary>
     [JsonIgnore]
     public VoterSet? Completed => Leaving.Length == 0 ? null : new VoterSet(Number + 1, Members, []);

@@ -12,7 +12,7 @@ public sealed record KnownVoters(Ballot Ballot, VoterSet Voters);
 /// </param>
 /// <param name="Promised">The highest ballot that it promised.</param>
 /// <param name="Accepted">The ballot of the value that it accepted last.</param>
-/// <param name="Value">That value.</param>
+/// <param name="Value">The value that it accepted last.</param>
 /// <param name="Known">The newest voters that the process has seen. They stay if it becomes a new voter.</param>
 /// <param name="Generation">
 /// How often an operator has started new cluster metadata, because the former voters were lost.

@@ -5,20 +5,20 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Registry;
 
 /// <summary>
-/// The view's storage, with a check that detects if it can be read but refuses writes. <see cref="CheckAsync"/> stores
-/// the current view again, at most once per <see cref="Period"/>. It reuses the registry's recent reads, because each
-/// node asks for a check every second. Writes also store the committed position, so the content can change although
-/// the view stays the same. Registry scheduler only.
+/// The view's storage, with a check that detects if it can be read but refuses writes. To test a write,
+/// <see cref="CheckAsync"/> stores the current view again, at most once per <see cref="CheckPeriod"/>. The check reuses
+/// the registry's recent reads, because each node asks for a check every second. Each write also stores the committed
+/// position, so the stored content can change although the view stays the same. Registry scheduler only.
 /// </summary>
 internal sealed class CheckedViewStorage
 {
-    private static readonly TimeSpan Period = TimeSpan.FromMilliseconds(750);
+    private static readonly TimeSpan CheckPeriod = TimeSpan.FromMilliseconds(750);
 
     // Checks store a new committed position at most this often, because new content costs each voter an fsync.
-    private static readonly TimeSpan PositionPeriod = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan CommittedPositionPeriod = TimeSpan.FromSeconds(5);
 
     private readonly IViewStorage _storage;
-    private readonly Func<CommittedLog?> _committed;
+    private readonly Func<CommittedLog?> _getCommitted;
     private readonly TimeProvider _time;
     private readonly MasterRegistryLog _log;
     private readonly SingleFlight<StorageReport> _checks;
@@ -28,18 +28,18 @@ internal sealed class CheckedViewStorage
     private bool _lastWriteFailed;
 
     /// <param name="storage">The storage.</param>
-    /// <param name="committed">Returns the newest committed position that the registry knows.</param>
+    /// <param name="getCommitted">Returns the newest committed position that the registry knows.</param>
     /// <param name="time">The clock.</param>
     /// <param name="log">The log.</param>
     public CheckedViewStorage(
         IViewStorage storage,
-        Func<CommittedLog?> committed,
+        Func<CommittedLog?> getCommitted,
         TimeProvider time,
         MasterRegistryLog log
     )
     {
         _storage = storage;
-        _committed = committed;
+        _getCommitted = getCommitted;
         _time = time;
         _log = log;
         _checks = new SingleFlight<StorageReport>(CheckOnceAsync);
@@ -72,14 +72,16 @@ internal sealed class CheckedViewStorage
             return false;
         }
 
-        // If a check has only stored the same view again, the decision still holds.
+        // The compare-and-swap failed because the storage was written meanwhile. If it still has the same view, that
+        // write was only a check. The decision for the next view then still holds, and is written again below.
         StoredView current = await ReadAsync();
         if (current.View != read.View)
         {
             return false;
         }
 
-        // Another registry may have stored a newer committed position. A new primary must be checked against it first.
+        // Another registry may have stored a newer committed position, which the log of the chosen primary may not
+        // reach. The caller must then decide again.
         bool replacesPrimary = next.Primary != read.View.Primary;
         if (replacesPrimary && CommittedLog.Newest(next.History, committed, current.Committed) != committed)
         {
@@ -90,7 +92,7 @@ internal sealed class CheckedViewStorage
     }
 
     /// <summary>
-    /// Returns the view that was stored at some time within the last <see cref="Period"/>, and whether the storage
+    /// Returns the view that was stored at some time within the last <see cref="CheckPeriod"/>, and whether the storage
     /// accepts writes. Throws if it cannot be read.
     /// </summary>
     public Task<StorageReport> CheckAsync() => _checks.NextAsync();
@@ -100,13 +102,14 @@ internal sealed class CheckedViewStorage
         StoredView stored = FindRecentRead() ?? await ReadAsync();
         if (stored.View is not { } view)
         {
-            // There is no view to store again, so the last attempt to store one decides.
+            // There is no view with which to test a write. So the storage counts as writable unless the last write
+            // failed.
             return new StorageReport(stored.View, IsWritable: !_lastWriteFailed);
         }
 
-        if (_lastWriteFailed || HasPassed(Period, _lastWriteEndedAt))
+        if (_lastWriteFailed || HasPassed(CheckPeriod, _lastWriteEndedAt))
         {
-            CommittedLog? committed = HasPassed(PositionPeriod, _positionStoredAt)
+            CommittedLog? committed = HasPassed(CommittedPositionPeriod, _positionStoredAt)
                 ? NewestCommitted(stored, view)
                 : stored.Committed;
             try
@@ -134,13 +137,14 @@ internal sealed class CheckedViewStorage
             return null;
         }
 
-        return _time.GetElapsedTime(last.SentAt) < Period ? last.Stored : null;
+        return _time.GetElapsedTime(last.SentAt) < CheckPeriod ? last.Stored : null;
     }
 
+    // Also true if there is no start time, which means that the event has never happened.
     private bool HasPassed(TimeSpan period, long? since) => since is not { } at || _time.GetElapsedTime(at) >= period;
 
     private CommittedLog? NewestCommitted(StoredView stored, MasterView view) =>
-        CommittedLog.Newest(view.History, stored.Committed, _committed());
+        CommittedLog.Newest(view.History, stored.Committed, _getCommitted());
 
     private async Task<bool> WriteAsync(StoredView read, MasterView next, CommittedLog? committed)
     {

@@ -8,9 +8,9 @@ namespace Diststore.Core.Registry;
 internal static class Election
 {
     /// <summary>
-    /// Creates the first view of a cluster. Returns <see langword="null"/> if several
-    /// stores hold replicated entries: their logs cannot be compared, so an operator has to force an election.
-    /// Also returns <see langword="null"/> if no node is eligible, or if the node with the entries is not.
+    /// Creates the first view of a cluster. Returns <see langword="null"/> if several stores hold replicated entries:
+    /// their logs cannot be compared, so an operator has to force an election. Also returns <see langword="null"/> if
+    /// no node is eligible, or if the node with the entries is not.
     /// </summary>
     /// <param name="nodes">The replies of the live nodes.</param>
     /// <param name="writer">The node that is about to write a key, if any. It is ranked as if it held that key.</param>
@@ -28,6 +28,9 @@ internal static class Election
             return null;
         }
 
+        // The node with replicated entries is ranked even if it is not eligible. It then comes first and prevents the
+        // election, because any other primary would lose its entries. False sorts before true, so right clocks come
+        // first.
         PingReply[] ranked =
         [
             .. nodes
@@ -64,7 +67,7 @@ internal static class Election
             .ThenBy(static node => node.Id.Name, StringComparer.Ordinal)
             .First();
 
-    /// <summary>Returns the node with the most keys, if there is any.</summary>
+    /// <summary>Returns the node whose store has the most keys; <see langword="null"/> if there are no nodes.</summary>
     public static MasterId? PickLearner(IEnumerable<PingReply> nodes) =>
         nodes
             .OrderByDescending(static node => node.Keys)

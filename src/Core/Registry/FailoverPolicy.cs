@@ -42,10 +42,13 @@ internal static class FailoverPolicy
             return new FailoverDecision(conflict, detector);
         }
 
+        // A master counts as alive even if it has missed a ping or two. But by rule 3, the view changes only if the
+        // master that stays has replied to the latest ping. That is why each of the two cases below also looks for its
+        // reply.
         if (detector.IsAlive(view.Primary))
         {
             return detector.Replies.ContainsKey(view.Primary.Name)
-                ? DecideOther(view, detector, settings)
+                ? DecideAboutOtherMaster(view, detector, settings)
                 : FailoverDecision.KeepView(detector);
         }
 
@@ -56,7 +59,7 @@ internal static class FailoverPolicy
                 : FailoverDecision.KeepView(detector);
         }
 
-        return ReplaceAllMasters(view, detector, random);
+        return ElectAfterAllMastersStopped(view, detector, random);
     }
 
     /// <summary>Returns the next view with that primary alone in sync, and a learner if possible.</summary>
@@ -108,12 +111,16 @@ internal static class FailoverPolicy
         view.Primary.StoreId == store || view.Other?.StoreId == store || view.Reservation?.StoreId == store;
 
     // The primary has replied. Decides about the secondary, the restart reservation or the learner.
-    private static FailoverDecision DecideOther(MasterView view, FailureDetector detector, RegistrySettings settings)
+    private static FailoverDecision DecideAboutOtherMaster(
+        MasterView view,
+        FailureDetector detector,
+        RegistrySettings settings
+    )
     {
         if (view.OtherInSync)
         {
             ViewChange? change = detector.IsAlive(view.Other!)
-                ? EndMaintenance(view, detector)
+                ? RemoveEndedMaintenances(view, detector)
                 : new ViewChange(NextView(view, view.Primary, detector), "the secondary is lost");
             return new FailoverDecision(change, detector);
         }
@@ -132,12 +139,14 @@ internal static class FailoverPolicy
         }
 
         return view.Other is { } learner && detector.IsAlive(learner)
-            ? DecideLearner(view, learner, detector)
+            ? DecideAboutLearner(view, learner, detector)
             : new FailoverDecision(ChooseLearner(view, detector), detector);
     }
 
-    private static FailoverDecision DecideLearner(MasterView view, MasterId learner, FailureDetector detector)
+    private static FailoverDecision DecideAboutLearner(MasterView view, MasterId learner, FailureDetector detector)
     {
+        // The learner is stuck, or was chosen for a short sync and now needs a full one. Replace it if another node can
+        // learn.
         if (detector.HasStalled(learner) || detector.NeedsFullSyncAfterAll(learner))
         {
             FailureDetector next = detector.WithBackOff(learner, detector.Now);
@@ -148,16 +157,17 @@ internal static class FailoverPolicy
         bool isInFullSync = report is { IsFullSync: true, IsStreaming: false };
         if (!isInFullSync)
         {
-            return new FailoverDecision(EndMaintenance(view, detector), detector);
+            return new FailoverDecision(RemoveEndedMaintenances(view, detector), detector);
         }
 
         MasterId? returned = FindReturnedMaster(view, learner, detector);
         ViewChange? change = returned is null
-            ? EndMaintenance(view, detector)
+            ? RemoveEndedMaintenances(view, detector)
             : WithLearner(view, returned, "a returned master needs only changes, the learner a full sync");
         return new FailoverDecision(change, detector with { ReturnedMaster = returned });
     }
 
+    // Returns a view with a new learner. If no node can learn, only removes an ended reservation or maintenance.
     private static ViewChange? ChooseLearner(MasterView view, FailureDetector detector)
     {
         MasterId? learner = PickLearner(view.Primary, detector);
@@ -178,14 +188,14 @@ internal static class FailoverPolicy
             );
         }
 
-        return EndMaintenance(view, detector);
+        return RemoveEndedMaintenances(view, detector);
     }
 
     private static ViewChange WithLearner(MasterView view, MasterId learner, string reason) =>
         new(view with { Epoch = view.Epoch + 1, Other = learner, OtherInSync = false, Reservation = null }, reason);
 
     // Each member of the in-sync set has stopped or restarted. A restarted one is recognized by its store.
-    private static FailoverDecision ReplaceAllMasters(MasterView view, FailureDetector detector, Guid random)
+    private static FailoverDecision ElectAfterAllMastersStopped(MasterView view, FailureDetector detector, Guid random)
     {
         List<MasterId> members = [.. view.InSyncSet];
         List<PingReply> returned = [.. members.Select(detector.FindByStore).OfType<PingReply>()];
@@ -197,11 +207,12 @@ internal static class FailoverPolicy
         }
 
         string reason = areAllBack ? "the masters restarted" : "all masters had stopped, and only this one is back";
-        MasterView skipped = view with { Epoch = ViewRecovery.SkipEpochs(view.Epoch, random) };
-        return ElectInSync(skipped, returned, reason, detector);
+        MasterView viewWithSkippedEpochs = view with { Epoch = ViewRecovery.SkipEpochs(view.Epoch, random) };
+        return ElectInSync(viewWithSkippedEpochs, returned, reason, detector);
     }
 
-    // Elects the master in sync with the longest log, unless each log misses acknowledged writes.
+    // Elects the in-sync master with the longest log. If each of the logs lacks acknowledged writes, elects none, and
+    // describes the best of these stores for operators.
     private static FailoverDecision ElectInSync(
         MasterView view,
         IReadOnlyCollection<PingReply> inSync,
@@ -217,10 +228,12 @@ internal static class FailoverPolicy
         }
 
         PingReply longest = Election.LongestLog(inSync, detector.Replies.Values);
-        string? missing = view.InSyncSet.FirstOrDefault(member => detector.FindByStore(member) is null)?.Name;
-        QuarantinedStore? damaged = missing is null
+        string? missingMaster = view.InSyncSet.FirstOrDefault(member => detector.FindByStore(member) is null)?.Name;
+
+        // The node of the missing master may be running with a new store, because it has quarantined its damaged one.
+        QuarantinedStore? damaged = missingMaster is null
             ? null
-            : detector.Replies.GetValueOrDefault(missing)?.DamagedStores.LastOrDefault();
+            : detector.Replies.GetValueOrDefault(missingMaster)?.DamagedStores.LastOrDefault();
 
         // If a repair of the missing master's store was tried already, waiting for that master does not help.
         bool wasRepairTried = damaged?.Repair is not null;
@@ -228,7 +241,7 @@ internal static class FailoverPolicy
             longest.Id.Name,
             longest.Last,
             detector.Committed!.Position,
-            Missing: wasRepairTried ? null : missing,
+            Missing: wasRepairTried ? null : missingMaster,
             IsBeingRepaired: damaged is not null && !wasRepairTried
         );
         return new FailoverDecision(Change: null, detector, older);
@@ -250,7 +263,8 @@ internal static class FailoverPolicy
             && CanReserve(view, reservation, detector, settings);
     }
 
-    // The primary must be able to continue alone, and must have all changes that the stopped master misses.
+    // A reservation needs a primary that can accept writes alone and is not leaving. The primary must also still have
+    // all tombstones that the stopped master has not applied. Otherwise that master would need a full sync anyway.
     private static bool CanReserve(
         MasterView view,
         RestartReservation reservation,
@@ -262,8 +276,10 @@ internal static class FailoverPolicy
         && primary.Id == view.Primary
         && primary.CompactedThrough <= reservation.AppliedThrough.Sequence;
 
-    // Removes ended maintenances from the view. Otherwise a restarted registry would count them again.
-    private static ViewChange? EndMaintenance(MasterView view, FailureDetector detector)
+    // Returns a view without the maintenances that have ended, or null if none has. A maintenance is a time for which
+    // an operator has announced that a master may be away. If an ended one stayed in the view, a restarted registry
+    // would count its time from the beginning again.
+    private static ViewChange? RemoveEndedMaintenances(MasterView view, FailureDetector detector)
     {
         Maintenance? current = Maintenance.Where(view.Maintenance, one =>
             IsMaster(view, one.StoreId) && detector.RemainingTime(one) > TimeSpan.Zero
@@ -273,8 +289,9 @@ internal static class FailoverPolicy
             : new ViewChange(view with { Epoch = view.Epoch + 1, Maintenance = current }, "a maintenance has ended");
     }
 
-    // Finds a node that can replace a learner in full sync, because its store has this history and needs only changes.
-    // It must reach the primary. Otherwise it would stall, and interrupt each further full sync again.
+    // Finds a node that can replace a learner in a full sync, because its store has this history and needs only
+    // changes. The node must reach the primary. Otherwise its sync would stall, it would be replaced, and it would then
+    // be chosen again, interrupting each new full sync.
     private static MasterId? FindReturnedMaster(MasterView view, MasterId learner, FailureDetector detector)
     {
         long compactedThrough = detector.Replies[view.Primary.Name].CompactedThrough;
@@ -300,7 +317,8 @@ internal sealed record ViewChange(MasterView Next, string Reason);
 /// <param name="Change">The next view; <see langword="null"/> if the stored view stays.</param>
 /// <param name="Detector">The observations to continue with.</param>
 /// <param name="Older">
-/// The store that cannot become the primary because acknowledged writes are missing in it, if any.
+/// Set if no primary can be elected because each in-sync store lacks acknowledged writes: the one with the longest log,
+/// for operators.
 /// </param>
 internal sealed record FailoverDecision(ViewChange? Change, FailureDetector Detector, OlderStore? Older = null)
 {

@@ -5,9 +5,10 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Registry;
 
 /// <summary>
-/// The observations of one registry activation. Immutable: each round of pings gives the next instance. Times count
-/// from the activation's start, on its monotonic clock. Nothing is stored: a new activation starts empty, and must miss
-/// several pings itself before it counts a node as lost.
+/// The observations of one activation of the registry, that is, since the registry last started or moved to another
+/// node. Immutable: each round of pings gives the next instance. Times count from the activation's start, on its
+/// monotonic clock. Nothing is stored: a new activation starts empty, and counts a node as lost only after that node
+/// has missed several of its own pings.
 /// </summary>
 internal sealed record FailureDetector
 {
@@ -15,7 +16,7 @@ internal sealed record FailureDetector
     public const int MissedPingsLimit = 3;
 
     // A learner that was dropped is not chosen again for this time.
-    private static readonly TimeSpan BackOff = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan BackOffDuration = TimeSpan.FromSeconds(2);
 
     // A learner without progress for this time is dropped if another node is eligible.
     private static readonly TimeSpan StallLimit = TimeSpan.FromSeconds(10);
@@ -40,43 +41,48 @@ internal sealed record FailureDetector
     public TimeSpan OutageDuration => Outage is { } outage ? Now - outage.Since : TimeSpan.Zero;
 
     /// <summary>The time since the start of the current series of rounds in which some node did not reply.</summary>
-    public TimeSpan SilenceDuration => SilentSince is { } since ? Now - since : TimeSpan.Zero;
+    public TimeSpan SilenceDuration => SomeNodeSilentSince is { } since ? Now - since : TimeSpan.Zero;
 
     /// <summary>
     /// The newest committed position that this activation knows, from the storage and from all pings.
     /// </summary>
     public CommittedLog? Committed { get; private init; }
 
-    /// <summary>The learner that was chosen because it needed only changes.</summary>
+    /// <summary>
+    /// A former master that came back and replaced a learner in a full sync, because it seemed to need only changes.
+    /// </summary>
     public MasterId? ReturnedMaster { get; init; }
 
     // The newest committed position that was known before the latest pings. The nodes replied later, so the log of an
     // intact in-sync store must reach it.
     private CommittedLog? CommittedBeforePings { get; init; }
 
-    // By node name. Lost nodes are removed.
+    // The latest reply of each node, by node name. Lost nodes are removed.
     private ImmutableSortedDictionary<string, Heartbeat> Heartbeats { get; init; } =
         ImmutableSortedDictionary.Create<string, Heartbeat>(StringComparer.Ordinal);
 
     // Completed rounds, counted up to MissedPingsLimit.
     private int Rounds { get; init; }
 
-    private (string Name, TimeSpan Since)? Unreachable { get; init; }
+    // The node that WithUnreachable has marked last.
+    private (string Name, TimeSpan Since)? MarkedUnreachable { get; init; }
 
+    // Set while no member of the in-sync set of that epoch is alive.
     private (long Epoch, TimeSpan Since)? Outage { get; init; }
 
-    private TimeSpan? SilentSince { get; init; }
+    private TimeSpan? SomeNodeSilentSince { get; init; }
 
     private LearnerProgress? Progress { get; init; }
 
-    // Since is the time at which this activation first saw the reservation or the maintenance.
+    // The view's restart reservation, and the time at which this activation first saw it.
     private (RestartReservation Reservation, TimeSpan Since)? Reservation { get; init; }
 
-    // By store id.
+    // The maintenances in the view, by store id. A maintenance is a time for which an operator has announced that a
+    // master may be away. Since is the time at which this activation first saw it.
     private ImmutableDictionary<Guid, (TimeSpan Duration, TimeSpan Since)> Maintenances { get; init; } =
         ImmutableDictionary<Guid, (TimeSpan, TimeSpan)>.Empty;
 
-    // The time at which each master was dropped.
+    // The time at which each master was dropped. It is not chosen as the learner for BackOffDuration from then on.
     private ImmutableDictionary<MasterId, TimeSpan> BackOffs { get; init; } =
         ImmutableDictionary<MasterId, TimeSpan>.Empty;
 
@@ -85,13 +91,13 @@ internal sealed record FailureDetector
     /// <param name="replies">The replies, by node name.</param>
     /// <param name="members">The names of the live nodes.</param>
     /// <param name="now">The time since the activation's start.</param>
-    /// <param name="clock">The wall clock.</param>
+    /// <param name="wallClock">The wall clock.</param>
     public FailureDetector After(
         StoredView stored,
         IReadOnlyDictionary<string, PingReply> replies,
         IReadOnlyCollection<string> members,
         TimeSpan now,
-        DateTimeOffset clock
+        DateTimeOffset wallClock
     )
     {
         MasterView? view = stored.View;
@@ -100,7 +106,7 @@ internal sealed record FailureDetector
         if (view is not null)
         {
             beforePings = CommittedLog.Newest(view.History, stored.Committed, Committed);
-            afterPings = CommittedLog.AfterPings(beforePings, view.History, replies.Values, clock);
+            afterPings = CommittedLog.AfterPings(beforePings, view.History, replies.Values, wallClock);
         }
 
         bool haveAllReplied = members.All(replies.ContainsKey);
@@ -110,7 +116,7 @@ internal sealed record FailureDetector
             Committed = afterPings,
             Heartbeats = HeartbeatsAfter(replies, members, now),
             Rounds = Math.Min(Rounds + 1, MissedPingsLimit),
-            SilentSince = haveAllReplied ? null : (SilentSince ?? now),
+            SomeNodeSilentSince = haveAllReplied ? null : (SomeNodeSilentSince ?? now),
         };
         if (view is null || view.IsContested)
         {
@@ -127,13 +133,16 @@ internal sealed record FailureDetector
         TimeSpan now
     ) => this with { Now = now, Members = members, Replies = replies, CommittedBeforePings = Committed };
 
-    /// <summary>Marks a node as unreachable for the length of one ping. It counts as lost in the next round.</summary>
-    public FailureDetector WithUnreachable(string name, TimeSpan now) => this with { Unreachable = (name, now) };
+    /// <summary>
+    /// Marks a node that has just missed several pings outside the regular rounds. For the next
+    /// <see cref="PingTimeout"/>, rounds do not ping it and count it as lost at once.
+    /// </summary>
+    public FailureDetector WithUnreachable(string name, TimeSpan now) => this with { MarkedUnreachable = (name, now) };
 
     /// <summary>Excludes a master from the choice of learners for a while.</summary>
     public FailureDetector WithBackOff(MasterId master, TimeSpan now)
     {
-        var unexpired = BackOffs.Where(one => now - one.Value < BackOff).ToImmutableDictionary();
+        var unexpired = BackOffs.Where(one => now - one.Value < BackOffDuration).ToImmutableDictionary();
         FailureDetector next = this with { BackOffs = unexpired.SetItem(master, now), Progress = null };
         if (ReturnedMaster == master)
         {
@@ -148,15 +157,21 @@ internal sealed record FailureDetector
 
     /// <summary>Returns whether the node was marked as unreachable a moment ago. Pings skip it then.</summary>
     public bool IsUnreachable(string name, TimeSpan now) =>
-        Unreachable is { } unreachable && unreachable.Name == name && now - unreachable.Since < PingTimeout;
+        MarkedUnreachable is { } unreachable && unreachable.Name == name && now - unreachable.Since < PingTimeout;
 
-    /// <summary>Returns whether that incarnation of a master is alive. It may have missed a ping or two.</summary>
+    /// <summary>
+    /// Returns whether that incarnation of a master counts as alive. It may have missed a ping or two. A new activation
+    /// also counts a member as alive that has not replied yet, until it has pinged often enough to decide.
+    /// </summary>
     public bool IsAlive(MasterId master) =>
         Heartbeats.TryGetValue(master.Name, out Heartbeat? heartbeat)
             ? heartbeat.Reply.Id == master
             : IsUndecided(master.Name);
 
-    /// <summary>Returns whether a node of that name replies. It may have missed a ping or two.</summary>
+    /// <summary>
+    /// Returns whether any incarnation of the node has replied to one of the last few pings. Unlike
+    /// <see cref="IsAlive"/>, it is false for a node that has never replied to this activation.
+    /// </summary>
     public bool IsResponsive(string name) => Heartbeats.ContainsKey(name);
 
     /// <summary>Returns whether acknowledged writes are missing in the store of a node that has replied.</summary>
@@ -170,13 +185,14 @@ internal sealed record FailureDetector
     /// <summary>Returns whether a node may be chosen as the learner. A node that was dropped has to wait.</summary>
     public bool CanLearn(PingReply node)
     {
-        bool isBackingOff = BackOffs.TryGetValue(node.Id, out TimeSpan since) && Now - since < BackOff;
+        bool isBackingOff = BackOffs.TryGetValue(node.Id, out TimeSpan since) && Now - since < BackOffDuration;
         return node.CanTakeRole && !isBackingOff;
     }
 
     /// <summary>
-    /// Returns whether a learner has received no page for too long, or is fully synced but was not added to the in-sync
-    /// set. Its key count and log position cannot show progress, because a page of changed keys moves neither.
+    /// Returns whether a learner has received no page for too long, or has been fully synced for too long without being
+    /// added to the in-sync set. Progress is measured in pages, because a page that only overwrites existing keys
+    /// changes neither the key count nor the log position of the learner.
     /// </summary>
     public bool HasStalled(MasterId learner)
     {
@@ -298,10 +314,12 @@ internal sealed record FailureDetector
 
 /// <summary>The progress of a learner.</summary>
 /// <param name="Learner">The learner.</param>
-/// <param name="PagesTaken">The pages that it has taken.</param>
-/// <param name="StalledFor">The time since it last took a page.</param>
+/// <param name="PagesTaken">
+/// The number of pages that it has fetched from the primary; -1 before its first report.
+/// </param>
+/// <param name="StalledFor">The time since it last fetched a page.</param>
 /// <param name="WasFullySynced">Whether it has been fully synced at some time.</param>
-/// <param name="SyncedFor">The time since then, without being added to the in-sync set.</param>
+/// <param name="SyncedFor">The time for which it has been fully synced without being added to the in-sync set.</param>
 /// <param name="UpdatedAt">The time of the latest report.</param>
 internal sealed record LearnerProgress(
     MasterId Learner,
@@ -325,7 +343,8 @@ internal sealed record LearnerProgress(
 
     public LearnerProgress After(LearnerReport report, TimeSpan now)
     {
-        // A longer gap means that the registry itself was paused. That time must not count against the learner.
+        // Reports normally come once per tick of the registry. A longer gap means that the registry was paused, or that
+        // the primary or the learner did not reply. That time must not count as a stall of the learner.
         TimeSpan maxGap = 2 * MasterRegistry.TickPeriod;
         TimeSpan elapsed = now - UpdatedAt;
         if (elapsed > maxGap)

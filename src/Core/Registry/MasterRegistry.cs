@@ -17,7 +17,8 @@ public sealed class MasterRegistry : IRegistry
     // The pause between two pings of a node that did not reply.
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
-    // An idle master has to prove this often that it can write to its disk. A busy one reports a failed disk sooner.
+    // A ping can ask the node to write to its disk before it replies. Each master gets such a ping this often, so that
+    // a failed disk is noticed even without writes. A busy master notices and reports a failed disk by itself.
     private static readonly TimeSpan WriteProofPeriod = TimeSpan.FromSeconds(10);
 
     private readonly CheckedViewStorage _storage;
@@ -27,12 +28,17 @@ public sealed class MasterRegistry : IRegistry
     private readonly MasterRegistryLog _log;
     private readonly RegistrySettings _settings;
     private readonly SingleFlight<StoredView> _reads;
-    private readonly SingleFlight<bool> _ticks;
+    private readonly SingleFlight<bool> _rounds;
     private readonly long _startedAt;
-    private readonly Dictionary<string, TimeSpan> _writeProofs = new(StringComparer.Ordinal); // by node name
+
+    // By node name: when the last ping with a disk write was sent that the node answered.
+    private readonly Dictionary<string, TimeSpan> _writeProvedAt = new(StringComparer.Ordinal);
+
     private FailureDetector _detector = FailureDetector.None;
     private MasterId? _awaitedMaster; // must reply before a lost view is restored
-    private OlderStore? _olderStore; // refused as the primary in the last round
+    // The store that the last round could not make the primary, because it lacks acknowledged writes. For operators.
+    private OlderStore? _olderStore;
+
     private Task? _firstElection;
     private Task? _primaryCheck;
 
@@ -62,7 +68,7 @@ public sealed class MasterRegistry : IRegistry
         _settings = settings ?? new RegistrySettings();
         _startedAt = time.GetTimestamp();
         _reads = new SingleFlight<StoredView>(storage.ReadAsync);
-        _ticks = new SingleFlight<bool>(DecideAsync);
+        _rounds = new SingleFlight<bool>(RunRoundAsync);
     }
 
     /// <summary>The time between two calls of <see cref="TickAsync"/>.</summary>
@@ -74,7 +80,7 @@ public sealed class MasterRegistry : IRegistry
     /// Runs one round: pings the nodes, decides, stores and announces. Concurrent callers share a round. Throws
     /// if the storage cannot be read.
     /// </summary>
-    public Task TickAsync() => _ticks.NextAsync();
+    public Task TickAsync() => _rounds.NextAsync();
 
     /// <summary>Returns the name of the node on which the registry should run, by the latest round.</summary>
     /// <param name="current">The name of the node on which it runs.</param>
@@ -98,7 +104,7 @@ public sealed class MasterRegistry : IRegistry
         MasterView? view = await ReadAsync();
         if (view is null)
         {
-            await ShareAsync(ref _firstElection, () => ElectFirstAsync(writer));
+            await JoinOrStartAsync(ref _firstElection, () => ElectFirstAsync(writer));
             view = await ReadAsync();
         }
 
@@ -133,7 +139,7 @@ public sealed class MasterRegistry : IRegistry
         }
 
         bool isLearner = view.Other == learner && !view.OtherInSync;
-        if (!isLearner || view.IsContested || !await HoldsLogAsync(stored, learner, sequence))
+        if (!isLearner || view.IsContested || !await HasLogThroughAsync(stored, learner, sequence))
         {
             return view;
         }
@@ -151,7 +157,7 @@ public sealed class MasterRegistry : IRegistry
             return stored.View;
         }
 
-        if (!view.OtherInSync || !await HoldsLogAsync(stored, view.Other!, sequence))
+        if (!view.OtherInSync || !await HasLogThroughAsync(stored, view.Other!, sequence))
         {
             return view;
         }
@@ -172,6 +178,8 @@ public sealed class MasterRegistry : IRegistry
         Dictionary<string, PingReply> replies = await PingAsync([.. _transport.Members]);
         replies = ClusterIdentity.ExcludeForeign(view.ClusterIdentity, replies);
         _detector = _detector.WithBackOff(master, Now);
+
+        // The other master may leave only if the primary, which stays, has just replied.
         if (replies.GetValueOrDefault(view.Primary.Name)?.Id != view.Primary)
         {
             return stored.View;
@@ -201,15 +209,15 @@ public sealed class MasterRegistry : IRegistry
         StoredView stored = await _reads.NextAsync();
         if (stored.View is { } view && view.Epoch == epoch)
         {
-            await ShareAsync(ref _primaryCheck, () => CheckPrimaryAsync(view));
+            await JoinOrStartAsync(ref _primaryCheck, () => CheckPrimaryAsync(view));
             stored = await _reads.NextAsync();
         }
 
         return stored.View;
     }
 
-    // Lets concurrent callers share one run.
-    private static Task ShareAsync(ref Task? running, Func<Task> run)
+    // Returns the running task if there is one, and otherwise starts it. So concurrent callers share one execution.
+    private static Task JoinOrStartAsync(ref Task? running, Func<Task> run)
     {
         if (running is null || running.IsCompleted)
         {
@@ -225,8 +233,9 @@ public sealed class MasterRegistry : IRegistry
         }
     }
 
-    // Pings a reported primary until it replies or counts as lost. A ping of a dead process fails at once, so the
-    // pings are spread out.
+    // A node has reported that the primary does not answer. Pings the primary until it replies or counts as lost, and
+    // in the second case runs a round at once. A ping of a dead process fails immediately, so the pings are spaced by
+    // RetryPause. Otherwise one brief fault would use up all of them.
     private async Task CheckPrimaryAsync(MasterView view)
     {
         long sentAt = _time.GetTimestamp();
@@ -261,16 +270,19 @@ public sealed class MasterRegistry : IRegistry
         await TickAsync();
     }
 
-    private async Task<bool> DecideAsync()
+    // Always returns true: the result has no meaning, but SingleFlight needs one.
+    private async Task<bool> RunRoundAsync()
     {
         StoredView stored = await _storage.ReadAsync();
         string[] names = [.. _transport.Members.Where(name => !_detector.IsUnreachable(name, Now))];
         Dictionary<string, PingReply> replies = await PingAsync(names, name => NeedsWriteProof(name, stored.View));
-        string? conflict = null;
+
+        // Without a stored view, the cluster identity comes from the replies, which may disagree about it.
+        string? identityConflict = null;
         Guid cluster;
         if (stored.View is null)
         {
-            cluster = ClusterIdentity.Find(replies.Values, out conflict);
+            cluster = ClusterIdentity.Find(replies.Values, out identityConflict);
         }
         else
         {
@@ -279,13 +291,13 @@ public sealed class MasterRegistry : IRegistry
 
         replies = ClusterIdentity.ExcludeForeign(cluster, replies);
         _detector = _detector.After(stored, replies, _transport.Members, Now, _time.GetUtcNow());
-        foreach (string gone in _writeProofs.Keys.Except(_transport.Members).ToArray())
+        foreach (string gone in _writeProvedAt.Keys.Except(_transport.Members).ToArray())
         {
-            _writeProofs.Remove(gone);
+            _writeProvedAt.Remove(gone);
         }
 
         MasterView? remembered = ViewRecovery.HighestRemembered(replies.Values, stored.View);
-        bool isViewLost = conflict is null && remembered?.Epoch > (stored.View?.Epoch ?? 0);
+        bool isViewLost = identityConflict is null && remembered?.Epoch > (stored.View?.Epoch ?? 0);
         if (!isViewLost)
         {
             _awaitedMaster = null;
@@ -296,9 +308,9 @@ public sealed class MasterRegistry : IRegistry
             _olderStore = null;
         }
 
-        if (conflict is not null)
+        if (identityConflict is not null)
         {
-            _log.NotElected(conflict);
+            _log.NotElected(identityConflict);
         }
         else if (isViewLost)
         {
@@ -351,10 +363,10 @@ public sealed class MasterRegistry : IRegistry
             return false;
         }
 
-        return !_writeProofs.TryGetValue(name, out TimeSpan provedAt) || Now - provedAt >= WriteProofPeriod;
+        return !_writeProvedAt.TryGetValue(name, out TimeSpan provedAt) || Now - provedAt >= WriteProofPeriod;
     }
 
-    // Only nodes whose store accepts a write reply to this ping.
+    // Pings the nodes again with a disk write. Returns observations with only the replies of those that could write.
     private async Task<FailureDetector> PingWritableAsync(IEnumerable<string> names)
     {
         Dictionary<string, PingReply> replies = await PingAsync([.. names]);
@@ -372,12 +384,12 @@ public sealed class MasterRegistry : IRegistry
 
         string[] members = [.. _transport.Members];
         Dictionary<string, PingReply> replies = await PingAsync(members);
-        Guid cluster = ClusterIdentity.Find(replies.Values, out string? conflict);
-        bool isComplete = replies.Count == members.Length;
+        Guid cluster = ClusterIdentity.Find(replies.Values, out string? identityConflict);
+        bool haveAllReplied = replies.Count == members.Length;
         replies = ClusterIdentity.ExcludeForeign(cluster, replies);
-        if (!isComplete || conflict is not null)
+        if (!haveAllReplied || identityConflict is not null)
         {
-            _log.NotElected(conflict ?? "a live node does not answer");
+            _log.NotElected(identityConflict ?? "a live node does not answer");
             return;
         }
 
@@ -387,7 +399,8 @@ public sealed class MasterRegistry : IRegistry
             return;
         }
 
-        // The view may have been lost together with the process whose store is damaged. The cluster is not new then.
+        // No node remembers a view or has data, as in a new cluster. But a damaged quarantined store shows that the
+        // cluster had data, and that the view was lost with that store. An election would silently start it empty.
         int storesWithData = replies.Values.Count(static reply => reply.HasReplicatedData);
         PingReply? damaged = replies.Values.FirstOrDefault(static reply => reply.DamagedStores.Any());
         if (storesWithData == 0 && damaged is not null)
@@ -480,9 +493,10 @@ public sealed class MasterRegistry : IRegistry
     }
 
     // True if the master replies, and its log reaches both the sequence and the committed position.
-    private async Task<bool> HoldsLogAsync(StoredView stored, MasterId master, long sequence)
+    private async Task<bool> HasLogThroughAsync(StoredView stored, MasterId master, long sequence)
     {
-        // Read this before the ping. A later position could be ahead of the reply although the log is intact.
+        // The committed position is taken before the ping. One taken later could be ahead of the reply although the log
+        // is intact.
         CommittedLog? committed = FindCommittedPosition(stored);
         PingReply? reply = await PingAsync(master.Name);
         if (reply is null || reply.Id != master || reply.Last.Sequence < sequence)
@@ -518,7 +532,7 @@ public sealed class MasterRegistry : IRegistry
                 .WaitAsync(FailureDetector.PingTimeout, _time);
             if (write)
             {
-                _writeProofs[name] = sentAt;
+                _writeProvedAt[name] = sentAt;
             }
 
             return reply;
@@ -530,7 +544,9 @@ public sealed class MasterRegistry : IRegistry
         }
     }
 
-    /// <summary>The longest maintenance.</summary>
+    /// <summary>
+    /// The longest maintenance: the time for which an operator can announce that a master may be away.
+    /// </summary>
     public static TimeSpan MaxMaintenance { get; } = TimeSpan.FromDays(1);
 
     /// <inheritdoc/>
@@ -569,6 +585,8 @@ public sealed class MasterRegistry : IRegistry
         }
 
         _detector = _detector.WithMaintenanceReset(store);
+
+        // Keep the maintenances of the other masters. This store's own one is replaced or ended.
         Maintenance? others = Maintenance.Where(view.Maintenance, one =>
             one.StoreId != store && FailoverPolicy.IsMaster(view, one.StoreId)
         );
@@ -595,27 +613,27 @@ public sealed class MasterRegistry : IRegistry
         ForcedElectionReplies replies = await PingForForcedElectionAsync();
 
         // Without a stored view, the cluster is that of the chosen node.
-        Guid clusterOfNode = replies.Readers.GetValueOrDefault(node)?.ClusterIdentity ?? Guid.Empty;
+        Guid clusterOfNode = replies.AllNodes.GetValueOrDefault(node)?.ClusterIdentity ?? Guid.Empty;
         Guid cluster = stored.View?.ClusterIdentity ?? clusterOfNode;
-        Dictionary<string, PingReply> writers = ClusterIdentity.ExcludeForeign(cluster, replies.Writers);
-        Dictionary<string, PingReply> readers = ClusterIdentity.ExcludeForeign(cluster, replies.Readers);
+        Dictionary<string, PingReply> writableNodes = ClusterIdentity.ExcludeForeign(cluster, replies.WritableNodes);
+        Dictionary<string, PingReply> allNodes = ClusterIdentity.ExcludeForeign(cluster, replies.AllNodes);
         OperatorReply? problem = ViewRecovery.FindForceProblem(
             node,
             acceptsDataLoss,
             stored.View,
             committed,
-            writers,
-            readers
+            writableNodes,
+            allNodes
         );
         if (problem is not null)
         {
             return problem;
         }
 
-        FailureDetector detector = _detector.WithReplies(writers, _transport.Members, Now);
-        MasterId primary = writers[node].Id;
+        FailureDetector detector = _detector.WithReplies(writableNodes, _transport.Members, Now);
+        MasterId primary = writableNodes[node].Id;
         var forced = new MasterView(
-            ViewRecovery.NextEpoch(stored.View, writers),
+            ViewRecovery.NextEpoch(stored.View, writableNodes),
             NewId(),
             primary,
             FailoverPolicy.PickLearner(primary, detector),
@@ -641,44 +659,47 @@ public sealed class MasterRegistry : IRegistry
         );
     }
 
-    // A node counts as silent only after it has missed as many pings as a lost node.
+    // Pings each node both with and without a disk write, because a node with a failed disk answers only the second
+    // kind. Tries as often as it takes to count a node as lost, so that one missed ping does not exclude a node.
     private async Task<ForcedElectionReplies> PingForForcedElectionAsync()
     {
-        var writers = new Dictionary<string, PingReply>(StringComparer.Ordinal);
-        var readers = new Dictionary<string, PingReply>(StringComparer.Ordinal);
+        var writableNodes = new Dictionary<string, PingReply>(StringComparer.Ordinal);
+        var allNodes = new Dictionary<string, PingReply>(StringComparer.Ordinal);
         for (int round = 0; round < FailureDetector.MissedPingsLimit; round++)
         {
-            string[] silent = [.. _transport.Members.Where(name => !writers.ContainsKey(name))];
-            Task<Dictionary<string, PingReply>> reading = PingAsync(
-                [.. silent.Where(name => !readers.ContainsKey(name))],
+            string[] notYetWritable = [.. _transport.Members.Where(name => !writableNodes.ContainsKey(name))];
+            Task<Dictionary<string, PingReply>> pingsWithoutWrite = PingAsync(
+                [.. notYetWritable.Where(name => !allNodes.ContainsKey(name))],
                 write: false
             );
-            Dictionary<string, PingReply> writeReplies = await PingAsync(silent, write: true);
-            foreach (PingReply reply in writeReplies.Values)
+            Dictionary<string, PingReply> repliesWithWrite = await PingAsync(notYetWritable, write: true);
+            foreach (PingReply reply in repliesWithWrite.Values)
             {
-                writers[reply.Id.Name] = reply;
-                readers[reply.Id.Name] = reply;
+                writableNodes[reply.Id.Name] = reply;
+                allNodes[reply.Id.Name] = reply;
             }
 
-            Dictionary<string, PingReply> readReplies = await reading;
-            foreach (PingReply reply in readReplies.Values)
+            Dictionary<string, PingReply> repliesWithoutWrite = await pingsWithoutWrite;
+            foreach (PingReply reply in repliesWithoutWrite.Values)
             {
-                readers.TryAdd(reply.Id.Name, reply);
+                allNodes.TryAdd(reply.Id.Name, reply);
             }
 
-            if (writers.Count < _transport.Members.Count && round + 1 < FailureDetector.MissedPingsLimit)
+            if (writableNodes.Count < _transport.Members.Count && round + 1 < FailureDetector.MissedPingsLimit)
             {
                 await Task.Delay(RetryPause, _time);
             }
         }
 
-        return new ForcedElectionReplies(writers, readers);
+        return new ForcedElectionReplies(writableNodes, allNodes);
     }
 
-    /// <param name="Writers">The nodes whose store accepts writes, by name. Only these can become the primary.</param>
-    /// <param name="Readers">All nodes that replied. A failed disk may still hold acknowledged writes.</param>
+    /// <param name="WritableNodes">
+    /// The nodes whose store accepts writes, by name. Only these can become the primary.
+    /// </param>
+    /// <param name="AllNodes">All nodes that replied. A failed disk may still hold acknowledged writes.</param>
     private sealed record ForcedElectionReplies(
-        Dictionary<string, PingReply> Writers,
-        Dictionary<string, PingReply> Readers
+        Dictionary<string, PingReply> WritableNodes,
+        Dictionary<string, PingReply> AllNodes
     );
 }

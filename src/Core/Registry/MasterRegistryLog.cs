@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Core.Registry;
 
 /// <summary>
-/// The registry's events and log messages. The messages have the event ids 100 to 199, whose meaning never changes.
-/// Repeated failures are reported once for each reason, and their end once. Registry scheduler only.
+/// The registry's events and log messages. The messages have the event ids 100 to 199, whose meaning never changes. A
+/// failure that repeats with the same reason is reported only the first time. Registry scheduler only.
 /// </summary>
 internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder events)
 {
@@ -15,7 +15,10 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
     private readonly RetryLog _recoveries = new();
     private readonly RetryLog _storage = new();
 
-    /// <summary>Logs a stored view. It ends the failures of elections and recoveries.</summary>
+    /// <summary>
+    /// Logs that a new view was stored. Afterwards, a failed election or recovery is reported again even if its reason
+    /// is the same as before.
+    /// </summary>
     public void NewView(MasterView? former, MasterView view, string reason)
     {
         LogNewView(view, reason, former);

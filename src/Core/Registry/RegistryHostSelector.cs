@@ -5,13 +5,15 @@ namespace Diststore.Core.Registry;
 
 /// <summary>
 /// Chooses the node on which the registry runs. Pure functions. The registry avoids the masters: if it failed together
-/// with one, the failover would also have to wait for the membership. But it moves off a master only to a node that
-/// has just reached both. Otherwise it would alternate between the ends of a cut link, and each end would replace the
-/// other as a master.
+/// with one, the failover would have to wait until Orleans' membership has declared that node dead and the registry has
+/// started elsewhere. But it moves off the masters only to a node that has just reached both, and otherwise runs on the
+/// secondary. Without that rule it would alternate between the ends of a cut link, and each end would replace the other
+/// as a master.
 /// </summary>
 internal static class RegistryHostSelector
 {
-    // The membership removes a failed node within this time. So a member that is silent for longer is cut off.
+    // Orleans' membership removes a failed node within this time. So a member that is silent for longer is alive, and
+    // only its link to this node is cut.
     private static readonly TimeSpan CutOffAfter = TimeSpan.FromSeconds(5);
 
     /// <summary>Returns the name of the node to which the registry moves, or <paramref name="current"/>.</summary>
@@ -42,7 +44,8 @@ internal static class RegistryHostSelector
             return current;
         }
 
-        // A new activation counts missed pings from zero, so a move would delay a failover.
+        // A master has missed the latest ping, and may have failed. After a move the registry would count missed pings
+        // from zero again, which would delay the failover.
         if (!HasReplied(primary, detector) || !HasReplied(secondary, detector))
         {
             return current;
@@ -64,7 +67,8 @@ internal static class RegistryHostSelector
             return FindNodeThatReached([view.Primary], detector) ?? current;
         }
 
-        // The primary may reach the silent node, which may be the only one that can be the learner.
+        // Some member is cut off from this node, and it may be the only one that can be the learner. The primary may
+        // still reach it, so the registry moves to the primary if a learner is needed.
         bool hasLearner = view.Other is { } learner && detector.IsAlive(learner);
         bool needsLearner = !hasLearner && view.Reservation is null;
         return needsLearner && HasReplied(view.Primary, detector) ? view.Primary.Name : current;

@@ -8,14 +8,15 @@ namespace Diststore.Core.Registry;
 internal static class ViewRecovery
 {
     // A lost view may have had successors that no node remembers. Skipping epochs ensures that none is used twice.
-    private const int EpochsSkipped = 1000;
+    private const int MinEpochsSkipped = 1000;
 
-    // The range of the random part. Two restarts from one state choose the same epoch with a chance of 1 in this
-    // number.
-    private const int MaxEpochsAdded = 9000;
+    // SkipEpochs skips a further random number of epochs below this one. If a cluster is started twice from the same
+    // restored state, both starts choose the same epoch with a chance of 1 in this number.
+    private const int RandomEpochsRange = 9000;
 
-    // One of the successors that no node remembers may have come from SkipEpochs.
-    private const int RecoveryGap = EpochsSkipped + MaxEpochsAdded + EpochsSkipped;
+    // The number of epochs that NextEpoch skips. A forgotten successor of the lost view may have come from SkipEpochs,
+    // so the first two terms cover the longest such skip. The third covers the ordinary successors.
+    private const int RecoveryGap = MinEpochsSkipped + RandomEpochsRange + MinEpochsSkipped;
 
     /// <summary>Returns the newest view that a node remembers, of the same history as the stored one.</summary>
     public static MasterView? HighestRemembered(IEnumerable<PingReply> replies, MasterView? stored) =>
@@ -25,7 +26,9 @@ internal static class ViewRecovery
             .Where(view => stored is null || view.History == stored.History)
             .MaxBy(static view => view.Epoch);
 
-    /// <summary>Returns an epoch that is higher than any that a lost view may have used.</summary>
+    /// <summary>
+    /// Returns an epoch far beyond all known ones, so that it is higher than any that a lost view may have used.
+    /// </summary>
     public static long NextEpoch(MasterView? known, IReadOnlyDictionary<string, PingReply> replies) =>
         Math.Max(known?.Epoch ?? 0, replies.Values.Max(static reply => reply.HighestEpoch)) + RecoveryGap;
 
@@ -35,7 +38,7 @@ internal static class ViewRecovery
     /// could notice the loss.
     /// </summary>
     public static long SkipEpochs(long epoch, Guid random) =>
-        epoch + EpochsSkipped + (BitConverter.ToUInt32(random.ToByteArray()) % MaxEpochsAdded);
+        epoch + MinEpochsSkipped + (BitConverter.ToUInt32(random.ToByteArray()) % RandomEpochsRange);
 
     /// <summary>Returns a contested view if a node replied that was in sync in another history.</summary>
     public static ViewChange? FindConflict(MasterView view, IReadOnlyDictionary<string, PingReply> replies)
@@ -54,8 +57,9 @@ internal static class ViewRecovery
     }
 
     /// <summary>
-    /// Returns a master that must still reply before a lost view is restored: a member of its in-sync set, or the
-    /// learner that the primary may have added. It may know a newer view.
+    /// Returns a master that must still reply before a lost view is restored, because it may know a newer view; null if
+    /// all have replied. These masters are the members of the in-sync set, and the candidate: the learner that the
+    /// primary has asked the registry to add.
     /// </summary>
     public static MasterId? MissingForRecovery(MasterView remembered, FailureDetector detector)
     {
@@ -68,25 +72,26 @@ internal static class ViewRecovery
         return members.FirstOrDefault(member => detector.FindByStore(member) is null);
     }
 
-    /// <summary>Returns the reason if a node must not be forced to be the primary.</summary>
+    /// <summary>Returns the refusal of a forced election of a node, or null if the election may go ahead.</summary>
     /// <param name="node">The name of the node that the operator chose.</param>
     /// <param name="acceptsDataLoss">Whether the operator accepts that acknowledged writes are lost.</param>
     /// <param name="stored">The stored view.</param>
     /// <param name="committed">
-    /// The newest committed position that was known before the replies. A store without it counts as lost.
+    /// The newest committed position that was known before the replies. A store whose log does not reach it has lost
+    /// acknowledged writes.
     /// </param>
-    /// <param name="writers">The replies of nodes whose store accepts writes.</param>
-    /// <param name="readers">The replies of all nodes, including those whose disk has failed.</param>
+    /// <param name="writableNodes">The replies of nodes whose store accepts writes.</param>
+    /// <param name="allNodes">The replies of all nodes, including those whose disk has failed.</param>
     public static OperatorReply? FindForceProblem(
         string node,
         bool acceptsDataLoss,
         MasterView? stored,
         CommittedLog? committed,
-        Dictionary<string, PingReply> writers,
-        Dictionary<string, PingReply> readers
+        Dictionary<string, PingReply> writableNodes,
+        Dictionary<string, PingReply> allNodes
     )
     {
-        if (!writers.TryGetValue(node, out PingReply? chosen))
+        if (!writableNodes.TryGetValue(node, out PingReply? chosen))
         {
             return new OperatorReply(RoleOutcome.UnknownNode, $"no live node named {node} answers", stored);
         }
@@ -100,22 +105,23 @@ internal static class ViewRecovery
             );
         }
 
-        MasterView? remembered = HighestRemembered(readers.Values, stored);
+        MasterView? remembered = HighestRemembered(allNodes.Values, stored);
         bool isViewLost = remembered is not null && (stored is null || stored.Epoch < remembered.Epoch);
         MasterView? view = isViewLost ? remembered : stored;
         MasterId[] inSync = view is null || view.IsContested ? [] : [.. view.InSyncSet];
-        PingReply[] alive = [.. readers.Values.Where(HasAllAcknowledgedWrites)];
+        PingReply[] intactMembers = [.. allNodes.Values.Where(HasAllAcknowledgedWrites)];
 
-        // The registry restores a lost view once all members reply. If one never does, an operator may choose another.
-        bool isStuck = isViewLost && alive.Length < inSync.Length;
-        if (alive.Length > 0 && !isStuck)
+        // The registry restores a lost view only after all members of its in-sync set have replied. If one of them
+        // never does, the recovery is stuck. An operator may then force the election of a member that did reply.
+        bool isStuck = isViewLost && intactMembers.Length < inSync.Length;
+        if (intactMembers.Length > 0 && !isStuck)
         {
-            return Refuse($"{alive[0].Id.Name} was in sync and answers; no acknowledged write is lost yet");
+            return Refuse($"{intactMembers[0].Id.Name} was in sync and answers; no acknowledged write is lost yet");
         }
 
-        if (alive.Length > 0 && !alive.Any(member => member.Id == chosen.Id))
+        if (intactMembers.Length > 0 && !intactMembers.Any(member => member.Id == chosen.Id))
         {
-            return Refuse($"{alive[0].Id.Name} was in sync and answers; choose that node");
+            return Refuse($"{intactMembers[0].Id.Name} was in sync and answers; choose that node");
         }
 
         if (!acceptsDataLoss)
@@ -132,7 +138,7 @@ internal static class ViewRecovery
         }
 
         OperatorReply Refuse(string problem) =>
-            new(RoleOutcome.Refused, $"{problem}. {DescribeStores(readers.Values)}", stored);
+            new(RoleOutcome.Refused, $"{problem}. {DescribeStores(allNodes.Values)}", stored);
     }
 
     private static string DescribeStores(IEnumerable<PingReply> replies)

@@ -6,37 +6,41 @@ namespace Diststore.Core.Replication;
 
 /// <summary>
 /// The local-only entries of this node. Each poll reports to the primary whether there are any. If the masters do not
-/// have a key, a read then asks only the nodes that may have it. After a report of "none", the next entry is
-/// acknowledged only when no primary relies on that report. Otherwise a read could miss the entry. Node scheduler only.
+/// have a key, a read then asks only the nodes that may have it. So after this node has reported "none", reads skip it
+/// for a while. A put therefore waits until no primary relies on that report any more. Otherwise a read could miss an
+/// entry whose put has completed. Node scheduler only.
 /// </summary>
 internal sealed class LocalOnlyEntries(NodeContext context)
 {
-    /// <summary>The maximum number of entries that wait to be acknowledged. Further ones are rejected.</summary>
+    /// <summary>
+    /// The maximum number of puts that wait for a report of "none" to run out. Further ones are rejected.
+    /// </summary>
     public const int MaxWaiting = 1024;
 
     // The rates of this node's clock and the primary's differ by less than this fraction.
     private const double ClockMargin = 1.0 / 16;
-    private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan MaxCheckPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan TimerResolution = TimeSpan.FromMilliseconds(1);
 
     private long _lastReportNumber;
     private long _lastNoneNumber; // the number of the last report of "none"
-    private int _changesInProgress; // puts and deletes
+    private int _changesInProgress; // puts and deletes that have not completed
 
-    // When "none" was last reported. An earlier incarnation may have reported it until this one started.
+    // When this node last reported "none". It begins as the start time of the node, because an earlier incarnation may
+    // have reported "none" just before.
     private long _lastNoneAt = context.Time.GetTimestamp();
 
-    // When a primary first acknowledged a report of entries that followed the last "none".
-    private long? _acknowledgedAt;
+    // When a primary first confirmed a report that this node has entries; null if none has since the last "none".
+    private long? _primaryInformedAt;
 
     /// <summary>Requests a poll of the primary, which also sends a report.</summary>
     public Action? OnReportNeeded { get; set; }
 
-    // An entry that is being deleted still counts.
+    // A put or delete in progress counts as an entry, so that "none" is not reported while one is under way.
     private bool HasAny => _changesInProgress > 0 || context.Store.State.LocalEntries > 0;
 
     // The time for which a primary relies on a report, with a margin for the difference of the clocks.
-    private TimeSpan Bound => context.Settings.LocalOnlyBound * (1 + ClockMargin);
+    private TimeSpan ReportLifetime => context.Settings.LocalOnlyBound * (1 + ClockMargin);
 
     /// <summary>Stores an entry. When it completes, reads on all nodes find the entry.</summary>
     public async Task<WriteResult> PutAsync(Entry entry)
@@ -60,7 +64,7 @@ internal sealed class LocalOnlyEntries(NodeContext context)
                 return new WriteResult(outcome, Version: default, name, Full);
             }
 
-            await WaitUntilReportedAsync();
+            await WaitUntilVisibleToReadsAsync();
             return new WriteResult(outcome, Version: default, name);
         }
         catch (OperationCanceledException) when (context.Stopping.IsCancellationRequested)
@@ -101,7 +105,7 @@ internal sealed class LocalOnlyEntries(NodeContext context)
         {
             _lastNoneNumber = _lastReportNumber;
             _lastNoneAt = context.Time.GetTimestamp();
-            _acknowledgedAt = null;
+            _primaryInformedAt = null;
         }
 
         return new LocalEntriesReport(
@@ -118,37 +122,39 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     {
         if (report.HasAny && report.Number > _lastNoneNumber)
         {
-            _acknowledgedAt ??= context.Time.GetTimestamp();
+            _primaryInformedAt ??= context.Time.GetTimestamp();
         }
     }
 
     private bool MustWait => RemainingWait() > TimeSpan.Zero;
 
-    // Returns the time until no response of a primary relies on this node's last "none". That is one bound after the
-    // current primary has acknowledged a report of entries, and at the latest two bounds after the last "none".
+    // Returns the time until no reader relies on this node's last "none". A primary uses that report for at most one
+    // ReportLifetime, or until it learns that this node has entries. A response that the primary gave meanwhile may be
+    // used for one more ReportLifetime. So the wait ends one lifetime after the primary was informed, and at the latest
+    // two lifetimes after the last "none".
     private TimeSpan RemainingWait()
     {
-        TimeSpan longestWait = (2 * Bound) - context.Time.GetElapsedTime(_lastNoneAt);
-        if (_acknowledgedAt is not { } acknowledgedAt)
+        TimeSpan longestWait = (2 * ReportLifetime) - context.Time.GetElapsedTime(_lastNoneAt);
+        if (_primaryInformedAt is not { } informedAt)
         {
             return longestWait;
         }
 
-        return Min(longestWait, Bound - context.Time.GetElapsedTime(acknowledgedAt));
+        return Min(longestWait, ReportLifetime - context.Time.GetElapsedTime(informedAt));
     }
 
     private static TimeSpan Min(TimeSpan left, TimeSpan right) => left < right ? left : right;
 
-    private async Task WaitUntilReportedAsync()
+    private async Task WaitUntilVisibleToReadsAsync()
     {
-        if (_acknowledgedAt is null && MustWait)
+        if (_primaryInformedAt is null && MustWait)
         {
             OnReportNeeded?.Invoke();
         }
 
-        // An acknowledgement shortens the wait, so the loop checks often. Nothing extends the wait, because "none" is
-        // not reported while an entry is waiting.
-        TimeSpan checkPause = Min(Bound / 8, MaxPause);
+        // The wait gets shorter once the primary is informed, so the loop checks often. Nothing extends the wait,
+        // because "none" is not reported while a put is waiting.
+        TimeSpan checkPause = Min(ReportLifetime / 8, MaxCheckPause);
         TimeSpan remaining = RemainingWait();
         while (remaining > TimeSpan.Zero)
         {

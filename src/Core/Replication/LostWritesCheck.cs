@@ -20,7 +20,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
 
     // The pending batches that this node had as the secondary when its last process ended. The primary may or may not
     // have acknowledged them.
-    private ImmutableList<Batch> _unconfirmed = PendingAsSecondary(context.Store);
+    private ImmutableList<Batch> _pendingAtStart = PendingAsSecondary(context.Store);
 
     /// <summary>Repeats the check until it succeeds or a newer view is known.</summary>
     public async Task RunAsync(MasterView view)
@@ -43,7 +43,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         }
 
         LogPosition applied = context.Store.State.Applied;
-        if (!await CheckDamagedAsync(view))
+        if (!await CheckDamagedStoresAsync(view))
         {
             return false;
         }
@@ -53,38 +53,40 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
             return true;
         }
 
-        // If the primary has the last unconfirmed batch, it also has everything before that batch.
-        bool? hasUnconfirmed = false;
-        if (_unconfirmed.Count > 0 && _unconfirmed[^1].Last > applied)
+        // First ask for the last batch that was pending at the start. If the primary has it, it also has everything
+        // before, and no second question is needed. Null means that the primary cannot tell yet.
+        bool? primaryHasPending = false;
+        if (_pendingAtStart.Count > 0 && _pendingAtStart[^1].Last > applied)
         {
-            hasUnconfirmed = PrimaryHasPosition(view, await AskAsync(view, _unconfirmed[^1].Last));
+            primaryHasPending = PrimaryHasPosition(view, await FindInPrimaryLogAsync(view, _pendingAtStart[^1].Last));
         }
 
-        if (hasUnconfirmed is null)
+        if (primaryHasPending is null)
         {
             return false;
         }
 
-        if (hasUnconfirmed == false)
+        if (primaryHasPending == false)
         {
-            bool? hasApplied = PrimaryHasPosition(view, await AskAsync(view, applied));
-            if (hasApplied is null)
+            bool? primaryHasApplied = PrimaryHasPosition(view, await FindInPrimaryLogAsync(view, applied));
+            if (primaryHasApplied is null)
             {
                 return false;
             }
 
-            if (hasApplied == false)
+            if (primaryHasApplied == false)
             {
                 ReportLoss(view, applied);
                 context.QuarantineStore(QuarantineReason.LostWrites, LossText(view, applied));
                 return false;
             }
 
+            // The primary has all applied writes, but lacks at least the last pending batch, if there is one.
             ReportDroppedBatches(view, applied);
         }
 
         _checkedPrimary = view.Primary;
-        _unconfirmed = [];
+        _pendingAtStart = [];
         return true;
     }
 
@@ -108,7 +110,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
     {
         Entry[] dropped =
         [
-            .. _unconfirmed.Where(batch => batch.Last > applied).SelectMany(static batch => batch.Entries),
+            .. _pendingAtStart.Where(batch => batch.Last > applied).SelectMany(static batch => batch.Entries),
         ];
         if (dropped.Length > 0)
         {
@@ -117,9 +119,10 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         }
     }
 
-    // Marks each damaged quarantined store that has writes which the primary lacks. Otherwise the scrubber would delete
-    // it later. Returns false if the primary cannot tell yet.
-    private async Task<bool> CheckDamagedAsync(MasterView view)
+    // Finds the damaged quarantined stores that have writes which the primary lacks, and changes their reason to
+    // LostWrites. Otherwise the scrubber would later delete them as merely damaged. Returns false if the primary cannot
+    // tell yet.
+    private async Task<bool> CheckDamagedStoresAsync(MasterView view)
     {
         IQuarantine quarantine = context.Quarantine;
         QuarantinedStore[] damagedStores =
@@ -128,13 +131,13 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         ];
         foreach (QuarantinedStore damaged in damagedStores)
         {
-            bool? hasApplied = PrimaryHasPosition(view, await AskAsync(view, damaged.Applied));
-            if (hasApplied is null)
+            bool? primaryHasApplied = PrimaryHasPosition(view, await FindInPrimaryLogAsync(view, damaged.Applied));
+            if (primaryHasApplied is null)
             {
                 return false;
             }
 
-            if (hasApplied == false)
+            if (primaryHasApplied == false)
             {
                 ReportLoss(view, damaged.Applied);
                 string text = $"{LossText(view, damaged.Applied)}; also {damaged.Text}";
@@ -145,7 +148,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         return true;
     }
 
-    private Task<LogReply?> AskAsync(MasterView view, LogPosition position) =>
+    private Task<LogReply?> FindInPrimaryLogAsync(MasterView view, LogPosition position) =>
         context.CallAsync(
             view.Primary.Name,
             peer => peer.FindInLogAsync(new LogRequest(view, position)),
@@ -160,6 +163,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
             views.Adopt(newer);
         }
 
+        // TooOld means that the primary no longer knows the epochs of that time. That is no evidence of a loss.
         return reply?.Presence switch
         {
             LogPresence.Contained or LogPresence.TooOld => true,

@@ -19,13 +19,14 @@ internal sealed class NodeContext
     // Cancelled with Cancel and not CancelAsync, so that its callbacks run on the node's scheduler.
     private readonly CancellationTokenSource _stopping = new();
 
-    // The maximum number of remembered member names. Beyond it, the node forgets the members that have left.
+    // The maximum number of names in _seenMembers. Beyond it, the set starts again with the current members.
     private const int MaxSeenMembers = 4096;
 
     private readonly HashSet<string> _seenMembers = new(StringComparer.Ordinal);
 
-    // The current primary, and former ones that are still in sync, by name.
-    private readonly Dictionary<string, PrimaryCalls> _primaries = [];
+    // The sources that cancel calls to the current primary, and to former primaries that are still in sync, by node
+    // name.
+    private readonly Dictionary<string, PrimaryCalls> _callsByPrimary = [];
     private IReadOnlyList<string>? _lastMembers;
     private volatile Relay? _relay;
 
@@ -48,6 +49,7 @@ internal sealed class NodeContext
 
     public required Random Random { get; init; }
 
+    /// <summary>The text log, for operators.</summary>
     public required ILogger Log { get; init; }
 
     public required EventRecorder Events { get; init; }
@@ -60,6 +62,7 @@ internal sealed class NodeContext
     /// <summary>Ends the node because of an error, for instance a failed store.</summary>
     public required Action<Exception> Fail { get; init; }
 
+    /// <summary>Cancelled when the node stops.</summary>
     public CancellationToken Stopping => _stopping.Token;
 
     /// <summary>The relay; <see langword="null"/> while the node calls the primary directly. Thread-safe.</summary>
@@ -86,33 +89,36 @@ internal sealed class NodeContext
     /// </summary>
     public void OnView(MasterView view)
     {
-        PrimaryCalls[] outOfSync = [.. _primaries.Values.Where(primary => !view.InSyncSet.Contains(primary.Id))];
+        PrimaryCalls[] outOfSync = [.. _callsByPrimary.Values.Where(primary => !view.InSyncSet.Contains(primary.Id))];
         foreach (PrimaryCalls former in outOfSync)
         {
-            _primaries.Remove(former.Id.Name);
-            RunInBackground(EndCallsAsync(former.Cancellation));
+            _callsByPrimary.Remove(former.Id.Name);
+            RunInBackground(CancelCallsAfterDelayAsync(former.Cancellation));
         }
 
-        _primaries.TryAdd(view.Primary.Name, new PrimaryCalls(view.Primary, new CancellationTokenSource()));
+        _callsByPrimary.TryAdd(view.Primary.Name, new PrimaryCalls(view.Primary, new CancellationTokenSource()));
     }
 
-    /// <summary>Cancels the running calls to the primary after a short delay, because they use a cut link.</summary>
+    /// <summary>
+    /// Cancels the calls to the primary that are under way, after a short delay. It is called when a relay was
+    /// selected, because these calls still use the cut link. Later calls are not affected.
+    /// </summary>
     public void EndEarlierCallsTo(string primary)
     {
-        if (_primaries.TryGetValue(primary, out PrimaryCalls earlier))
+        if (_callsByPrimary.TryGetValue(primary, out PrimaryCalls earlier))
         {
-            _primaries[primary] = new PrimaryCalls(earlier.Id, new CancellationTokenSource());
-            RunInBackground(EndCallsAsync(earlier.Cancellation));
+            _callsByPrimary[primary] = new PrimaryCalls(earlier.Id, new CancellationTokenSource());
+            RunInBackground(CancelCallsAfterDelayAsync(earlier.Cancellation));
         }
     }
 
     /// <summary>
-    /// Returns the token for a call to a node. It is cancelled if this node stops, or if the called node was the
-    /// primary and is lost.
+    /// Returns the cancellation token for a call to a node. It is cancelled if this node stops. For a call to the
+    /// primary, it is also cancelled if that node leaves the in-sync set, or if this node selects a new relay.
     /// </summary>
     public CancellationToken CancellationForCallsTo(string node)
     {
-        if (!Stopping.IsCancellationRequested && _primaries.TryGetValue(node, out PrimaryCalls primary))
+        if (!Stopping.IsCancellationRequested && _callsByPrimary.TryGetValue(node, out PrimaryCalls primary))
         {
             return primary.Cancellation.Token;
         }
@@ -137,14 +143,15 @@ internal sealed class NodeContext
     }
 
     /// <summary>
-    /// True if <paramref name="node"/> was a member when this node looked earlier, and is not one now.
+    /// True if <see cref="RecordMembers"/> has seen <paramref name="node"/> as a member, and it is not one now.
     /// </summary>
     public bool HasLeft(string node) => _seenMembers.Contains(node) && !Transport.Members.Contains(node);
 
+    /// <summary>Cancels <see cref="Stopping"/> and all calls to primaries.</summary>
     public void Stop()
     {
         _stopping.Cancel();
-        foreach (PrimaryCalls primary in _primaries.Values)
+        foreach (PrimaryCalls primary in _callsByPrimary.Values)
         {
             primary.Cancellation.Cancel();
         }
@@ -160,18 +167,23 @@ internal sealed class NodeContext
     }
 
     /// <summary>
-    /// Waits on the node's clock. Throws <see cref="OperationCanceledException"/> if the node stops. Do not pass it to
-    /// <see cref="Task.WhenAny(Task[])"/>: a cancelled delay would complete that task on the thread pool.
+    /// Waits on the node's clock. Throws <see cref="OperationCanceledException"/> if the node stops. Do not pass the
+    /// result to <see cref="Task.WhenAny(Task[])"/>: if the delay were cancelled, the combined task would complete on
+    /// the thread pool, outside the node's scheduler.
     /// </summary>
     public Task Delay(TimeSpan delay) => Task.Delay(delay, Time, Stopping);
 
     /// <summary>
-    /// Waits for the next multiple of <paramref name="period"/>, but at least half a period. Background work then runs
-    /// together, and an idle process wakes up less often.
+    /// Waits until the clock reaches the next multiple of <paramref name="period"/>, but at least half a period.
+    /// Different background loops then wake at the same moments, so an idle process wakes up less often.
     /// </summary>
-    public Task DelayToNextPeriod(TimeSpan period) => Delay(TimeToNextPeriod(Time.GetElapsedTime(0), period));
+    public Task DelayToNextPeriod(TimeSpan period) =>
+        Delay(TimeToNextPeriod(Time.GetElapsedTime(startingTimestamp: 0), period));
 
-    /// <summary>Returns the time from <paramref name="now"/> to the next multiple of a period.</summary>
+    /// <summary>
+    /// Returns the time from <paramref name="now"/> to the next multiple of a period that is at least half a period
+    /// away.
+    /// </summary>
     internal static TimeSpan TimeToNextPeriod(TimeSpan now, TimeSpan period)
     {
         TimeSpan left = period - TimeSpan.FromTicks(now.Ticks % period.Ticks);
@@ -200,7 +212,10 @@ internal sealed class NodeContext
         }
     }
 
-    /// <summary>Calls the registry. Returns <see langword="null"/> without a view or a timely reply.</summary>
+    /// <summary>
+    /// Calls the registry, and returns the view in its reply. Returns <see langword="null"/> if the reply has no view,
+    /// or if no reply came in time.
+    /// </summary>
     public async Task<MasterView?> CallRegistryAsync(Func<IRegistry, Task<MasterView?>> call)
     {
         try
@@ -246,7 +261,7 @@ internal sealed class NodeContext
         }
     }
 
-    private async Task EndCallsAsync(CancellationTokenSource calls)
+    private async Task CancelCallsAfterDelayAsync(CancellationTokenSource calls)
     {
         await Delay(Settings.ReplyTimeout / 4)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);

@@ -14,51 +14,56 @@ internal sealed class NodeInstruments
     /// <summary>The meter's name.</summary>
     public const string MeterName = "Diststore.Node";
 
-    private static readonly KeyValuePair<string, object?> Acknowledged = new("outcome", "acknowledged");
-    private static readonly KeyValuePair<string, object?> Refused = new("outcome", "refused");
-    private static readonly KeyValuePair<string, object?> NotTaken = new("outcome", "not-taken");
-    private static readonly KeyValuePair<string, object?> Unknown = new("outcome", "unknown");
+    private static readonly KeyValuePair<string, object?> AcknowledgedTag = new("outcome", "acknowledged");
 
-    private readonly KeyValuePair<string, object?> _node;
+    // The primary evaluated the write, and its answer is no: for instance, a condition failed or the quota is reached.
+    private static readonly KeyValuePair<string, object?> RefusedOnEvaluationTag = new("outcome", "refused");
+
+    // The primary did not accept the write for now, whatever its content: for instance, it is busy or was deposed.
+    private static readonly KeyValuePair<string, object?> MayBeRetriedTag = new("outcome", "not-taken");
+
+    private static readonly KeyValuePair<string, object?> UnknownTag = new("outcome", "unknown");
+
+    private readonly KeyValuePair<string, object?> _nodeTag;
     private readonly Counter<long>? _batches;
     private readonly Counter<long>? _writes;
-    private readonly Counter<long>? _expired;
-    private readonly Counter<long>? _synced;
+    private readonly Counter<long>? _expiredEntries;
+    private readonly Counter<long>? _syncedEntries;
     private readonly Counter<long>? _misses;
-    private readonly Counter<long>? _queries;
+    private readonly Counter<long>? _queriesSent;
     private readonly Counter<long>? _queriesAnswered;
     private readonly Counter<long>? _queriesTimedOut;
-    private readonly Counter<long>? _answers;
-    private readonly Counter<long>? _datagrams;
+    private readonly Counter<long>? _answerDatagrams;
+    private readonly Counter<long>? _refusedDatagrams;
 
     /// <param name="node">The node's name.</param>
     /// <param name="meters">Creates the meter. Without it nothing is recorded.</param>
     public NodeInstruments(string node, IMeterFactory? meters)
     {
-        _node = NodeMeters.TagOf(node);
+        _nodeTag = NodeMeters.TagOf(node);
         Meter = meters?.CreateFor(node, MeterName);
         _batches = Counter("diststore.batches.ordered", "{batch}", "Batches ordered as the primary.");
         _writes = Counter("diststore.writes", "{write}", "Writes answered as the primary, by outcome.");
-        _expired = Counter(
+        _expiredEntries = Counter(
             "diststore.entries.expired",
             "{entry}",
             "Expired entries turned into tombstones as the primary."
         );
-        _synced = Counter(
+        _syncedEntries = Counter(
             "diststore.sync.entries",
             "{entry}",
             "Entries received while syncing as a learner: in a full sync, or as changes."
         );
         _misses = Counter("diststore.reads.missed", "{read}", "Reads that were not answered from what the node holds.");
-        _queries = Counter("diststore.questions.sent", "{question}", "Who-has queries sent.");
+        _queriesSent = Counter("diststore.questions.sent", "{question}", "Who-has queries sent.");
         _queriesAnswered = Counter("diststore.questions.answered", "{question}", "Who-has queries that were answered.");
         _queriesTimedOut = Counter("diststore.questions.timedout", "{question}", "Who-has queries that timed out.");
-        _answers = Counter(
+        _answerDatagrams = Counter(
             "diststore.questions.answers",
             "{datagram}",
             "Answers to who-has queries, including late ones."
         );
-        _datagrams = Counter(
+        _refusedDatagrams = Counter(
             "diststore.datagrams.refused",
             "{datagram}",
             "Datagrams dropped as malformed, not authentic or in excess."
@@ -68,38 +73,44 @@ internal sealed class NodeInstruments
     /// <summary>The meter; null if nothing is recorded. The factory owns it.</summary>
     public Meter? Meter { get; }
 
-    public void BatchOrdered() => _batches?.Add(1, _node);
+    public void BatchOrdered() => _batches?.Add(1, _nodeTag);
 
     /// <summary>Counts the reply to a write, as the primary.</summary>
-    public void WriteAnswered(WriteOutcome status) => _writes?.Add(1, _node, OutcomeTagOf(status));
+    public void WriteAnswered(WriteOutcome status) => _writes?.Add(1, _nodeTag, OutcomeTagOf(status));
 
-    public void EntryExpired() => _expired?.Add(1, _node);
+    public void EntryExpired() => _expiredEntries?.Add(1, _nodeTag);
 
+    /// <summary>Counts entries that this node has received as a learner.</summary>
     public void Synced(SyncKind kind, int entries) =>
-        _synced?.Add(entries, _node, new("kind", kind == SyncKind.Full ? "full" : "changes"));
+        _syncedEntries?.Add(entries, _nodeTag, new("kind", kind == SyncKind.Full ? "full" : "changes"));
 
-    public void ReadMissed(int keys = 1) => _misses?.Add(keys, _node);
+    /// <summary>Counts keys that were read and could not be answered from the data of this node.</summary>
+    public void ReadMissed(int keys = 1) => _misses?.Add(keys, _nodeTag);
 
-    public void QuerySent() => _queries?.Add(1, _node);
+    public void QuerySent() => _queriesSent?.Add(1, _nodeTag);
 
-    public void AnswerReceived() => _answers?.Add(1, _node);
+    /// <summary>Counts one datagram that answers a who-has query. A query can get several, also late ones.</summary>
+    public void AnswerReceived() => _answerDatagrams?.Add(1, _nodeTag);
 
-    public void QueryAnswered() => _queriesAnswered?.Add(1, _node);
+    /// <summary>Counts a who-has query that was answered in time.</summary>
+    public void QueryAnswered() => _queriesAnswered?.Add(1, _nodeTag);
 
-    public void QueryTimedOut() => _queriesTimedOut?.Add(1, _node);
+    public void QueryTimedOut() => _queriesTimedOut?.Add(1, _nodeTag);
 
     /// <summary>Counts a dropped datagram. Thread-safe.</summary>
-    public void DatagramRefused() => _datagrams?.Add(1, _node);
+    public void DatagramRefused() => _refusedDatagrams?.Add(1, _nodeTag);
 
     private static KeyValuePair<string, object?> OutcomeTagOf(WriteOutcome status) =>
         status switch
         {
-            WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done => Acknowledged,
-            WriteOutcome.NotFound or WriteOutcome.ConditionFailed or WriteOutcome.Conflict => Refused,
-            WriteOutcome.OverQuota or WriteOutcome.TooLarge or WriteOutcome.IdempotencyKeyReused => Refused,
+            WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done =>
+                AcknowledgedTag,
+            WriteOutcome.NotFound or WriteOutcome.ConditionFailed or WriteOutcome.Conflict => RefusedOnEvaluationTag,
+            WriteOutcome.OverQuota or WriteOutcome.TooLarge or WriteOutcome.IdempotencyKeyReused =>
+                RefusedOnEvaluationTag,
             WriteOutcome.NotPrimary or WriteOutcome.Busy or WriteOutcome.Unavailable or WriteOutcome.Outdated =>
-                NotTaken,
-            _ => Unknown,
+                MayBeRetriedTag,
+            _ => UnknownTag,
         };
 
     private Counter<long>? Counter(string name, string unit, string description) =>

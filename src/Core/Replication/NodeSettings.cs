@@ -18,10 +18,12 @@ public sealed record NodeSettings
     /// <summary>The primary refuses writes while the in-sync set has fewer members than this: 1 or 2.</summary>
     public int MinInSync { get; init; } = 1;
 
-    /// <summary>Live bytes of keys and values at which the primary refuses to store more; 0 for no limit.</summary>
+    /// <summary>
+    /// The quota: the total size of live keys and values at which the primary refuses to store more; 0 for no limit.
+    /// </summary>
     public long DataMaxBytes { get; init; }
 
-    /// <summary>Limit of the keys and values of local-only entries on this node.</summary>
+    /// <summary>The maximum total size of the keys and values of local-only entries on this node.</summary>
     public long LocalMaxBytes { get; init; } = 64L << 20;
 
     /// <summary>The time for which tombstones are kept.</summary>
@@ -36,16 +38,18 @@ public sealed record NodeSettings
     public TimeSpan IdempotencyRetention { get; init; } = TimeSpan.FromMinutes(10);
 
     /// <summary>
-    /// The retention time of short-lived idempotency records. This is 15 seconds more than the longest
-    /// <see cref="IdempotencyToken.Lifetime"/>: the position in a token can be that much older than its first attempt.
+    /// The retention time of short-lived idempotency records: the longest time for which a client repeats such a
+    /// request (<see cref="IdempotencyToken.MaxShortLifetime"/>), plus 15 seconds. The margin is needed because a
+    /// request carries a committed position that can be that much older than its first attempt. The primary refuses the
+    /// request as outdated once records after that position have expired.
     /// </summary>
     internal TimeSpan ShortIdempotencyRetention { get; init; } =
         IdempotencyToken.MaxShortLifetime + TimeSpan.FromSeconds(15);
 
     /// <summary>
-    /// The maximum size of the short-lived idempotency records, expired ones included. A new primary restarts their
-    /// retention time, so the limit allows for twice that time at 30,000 writes a second: 2.7 million records of 150
-    /// bytes.
+    /// The maximum size of the short-lived idempotency records, including expired ones that are not purged yet. A new
+    /// primary restarts their retention time, so a record may stay twice as long: 90 seconds. At 30,000 writes a
+    /// second, that makes 2.7 million records of 150 bytes.
     /// </summary>
     internal long ShortIdempotencyMaxBytes { get; init; } = 512L << 20;
 
@@ -53,8 +57,8 @@ public sealed record NodeSettings
     public TimeSpan ReplyTimeout { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The time after which a primary that cannot persist or verify reports that it accepts no writes. A stopping
-    /// master also waits this long for silent nodes.
+    /// The time after which a primary reports that it accepts no writes, if it is still waiting to commit a batch or to
+    /// verify that it is the primary. A stopping master also waits this long for nodes that do not answer.
     /// </summary>
     internal TimeSpan StallLimit => 2 * ReplyTimeout;
 
@@ -74,8 +78,9 @@ public sealed record NodeSettings
     public TimeSpan MaxStaleness { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The time for which a node's report about its local-only entries is valid. At most <see cref="MaxStaleness"/>,
-    /// and at most one second, because a write of such an entry may have to wait that long.
+    /// The time for which the primary relies on a node's report that it has no local-only entries. It is
+    /// <see cref="MaxStaleness"/>, but at most one second, because a put of such an entry may have to wait until the
+    /// report has run out.
     /// </summary>
     internal TimeSpan LocalOnlyBound => MaxStaleness < MaxLocalOnlyBound ? MaxStaleness : MaxLocalOnlyBound;
 
@@ -108,7 +113,8 @@ public sealed record NodeSettings
     public bool RequiresToken { get; init; }
 
     /// <summary>
-    /// The keys that authenticate datagrams; empty for none. The first one is used, all are accepted.
+    /// The secret keys that authenticate datagrams; empty for none. The node signs with the first one, and accepts
+    /// datagrams that are signed with any of them.
     /// </summary>
     public IReadOnlyList<ReadOnlyMemory<byte>> ClusterKeys { get; init; } = [];
 }

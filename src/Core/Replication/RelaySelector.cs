@@ -24,7 +24,7 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
 
     private bool _isRunning;
     private int _directRounds; // rounds in a row with a direct reply
-    private int _nextCandidate; // index among the other members
+    private int _nextCandidate; // the index among the other members at which the round-robin choice starts
 
     /// <summary>Starts to look for a relay, because a call to the primary has failed.</summary>
     public void OnPrimaryFailed()
@@ -40,13 +40,13 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
     {
         do
         {
-            await SelectAsync(views.Newest!.Primary.Name);
+            await RunRoundAsync(views.Newest!.Primary.Name);
             await context.Delay(RoundPause);
         } while (context.Relay is not null);
         _isRunning = false;
     }
 
-    private async Task SelectAsync(string primary)
+    private async Task RunRoundAsync(string primary)
     {
         if (context.Relay is { } former && former.Primary != primary)
         {
@@ -58,34 +58,36 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
             return;
         }
 
-        // All pings start together. Otherwise a primary that has just paused would seem to be cut off.
-        Task<PingReply?> direct = PingAsync(primary, transport => transport.Peer(primary));
+        // The direct ping and those through the candidates start together. Otherwise a primary that pauses briefly
+        // could miss the direct ping and answer a later relayed one, and the direct link would seem to be cut.
+        Task<PingReply?> directPing = PingAsync(primary, transport => transport.Peer(primary));
         string[] candidates = NextCandidates(primary);
         PingReply?[] replies = await Task.WhenAll(
             candidates.Select(relay => PingAsync(primary, transport => transport.PeerThrough(relay, primary)))
         );
-        string? working = candidates.Where((_, i) => replies[i] is not null).FirstOrDefault();
-        bool isDirect = await direct is not null;
-        _directRounds = isDirect ? _directRounds + 1 : 0;
+        string? workingRelay = candidates.Where((_, i) => replies[i] is not null).FirstOrDefault();
+        bool hasDirectReply = await directPing is not null;
+        _directRounds = hasDirectReply ? _directRounds + 1 : 0;
         if (views.Newest!.Primary.Name != primary)
         {
             return;
         }
 
-        if (isDirect)
+        if (hasDirectReply)
         {
-            bool keepsRelay = working == context.Relay?.Name && _directRounds < RoundsBeforeDirect;
+            // The present relay is the first candidate, so it equals workingRelay exactly if it still works.
+            bool keepsRelay = workingRelay == context.Relay?.Name && _directRounds < RoundsBeforeDirect;
             if (context.Relay is not null && !keepsRelay)
             {
                 EndRelay(primary);
             }
         }
-        else if (working is not null && working != context.Relay?.Name)
+        else if (workingRelay is not null && workingRelay != context.Relay?.Name)
         {
-            context.Relay = new Relay(working, primary);
+            context.Relay = new Relay(workingRelay, primary);
             context.EndEarlierCallsTo(primary);
-            context.Log.Relaying(primary, working);
-            context.Events.Relaying(primary, working);
+            context.Log.Relaying(primary, workingRelay);
+            context.Events.Relaying(primary, workingRelay);
         }
     }
 
@@ -108,6 +110,8 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
 
         string?[] preferredNames = [context.Relay?.Name, views.Newest!.Other?.Name];
         IEnumerable<string> preferred = preferredNames.OfType<string>().Intersect(others);
+
+        // Appending all members again wraps around the end of the list. Union removes the duplicates.
         IEnumerable<string> roundRobin = others.Skip(_nextCandidate).Concat(others);
         return [.. preferred.Union(roundRobin).Take(MaxCandidates)];
     }

@@ -16,11 +16,13 @@ internal sealed class RoleManager
 {
     private readonly NodeContext _context;
     private readonly Action<Batch> _onApplied;
-    private volatile ReadSource _source = ReadSource.None;
+    private volatile ReadSource _readSource = ReadSource.None;
     private volatile Learner? _learner;
     private bool _hasStopped;
     private FreshnessTimestamp _enteredAt; // when this node began to act in its view
-    private (string Name, FreshnessTimestamp AliveAt)? _lostPrimary; // set until this node is ready to replace it
+    // The failed primary that this node replaces, with the last time at which it is known to have been alive. Set until
+    // this node is ready as the primary, which then logs how long writes have waited.
+    private (string Name, FreshnessTimestamp AliveAt)? _lostPrimary;
 
     /// <param name="context">The node's services.</param>
     /// <param name="copies">The node's copies. They are dropped when the node joins or leaves the in-sync set.</param>
@@ -73,7 +75,7 @@ internal sealed class RoleManager
     public LocalOnlyEntries LocalEntries { get; }
 
     /// <summary>The source of reads and its freshness. Thread-safe.</summary>
-    public ReadSource ReadSource => _source;
+    public ReadSource ReadSource => _readSource;
 
     /// <summary>The latest changes of the data that this node serves.</summary>
     public RecentChanges Changes { get; } = new();
@@ -97,33 +99,35 @@ internal sealed class RoleManager
             _lostPrimary = null;
         }
 
-        UpdateReadSource(_source.CurrentAsOf);
+        UpdateReadSource(_readSource.CurrentAsOf);
     }
 
     /// <summary>Records that this master's data was current at that time.</summary>
     public void SetFreshAsOf(FreshnessTimestamp timestamp, PrimaryClockEstimate? clock = null)
     {
-        if (timestamp.IsLaterThan(_source.CurrentAsOf))
+        if (timestamp.IsLaterThan(_readSource.CurrentAsOf))
         {
             UpdateReadSource(timestamp, clock);
         }
     }
 
     /// <summary>
-    /// Lets the data of this primary age from now on. It was always current while no other master could replace it.
+    /// Makes the data of this primary count as current only as of now, so that later reads need a verification again.
+    /// It is called when another master becomes the required acknowledger. Until then no node could replace this
+    /// primary, so its data counted as always current.
     /// </summary>
     public void EndAlwaysCurrent()
     {
-        if (_source.CurrentAsOf == FreshnessTimestamp.Always)
+        if (_readSource.CurrentAsOf == FreshnessTimestamp.Always)
         {
             UpdateReadSource(FreshnessTimestamp.Now(_context.Time));
         }
     }
 
     /// <summary>Drops copies according to a page of the primary's invalidations.</summary>
-    public void OnInvalidations(LocalCache.CopyState requested, InvalidationPage page, FreshnessTimestamp sent)
+    public void OnInvalidations(LocalCache.CopyState stateAtPoll, InvalidationPage page, FreshnessTimestamp pollSentAt)
     {
-        switch (Copies.Advance(requested, page, sent))
+        switch (Copies.Advance(stateAtPoll, page, pollSentAt))
         {
             case LocalCache.AdvanceResult.Advanced:
                 Changes.Add(page.Changes, page.Through);
@@ -141,7 +145,10 @@ internal sealed class RoleManager
         }
     }
 
-    /// <summary>Records an applied batch. A learner ignores it, because it still serves copies.</summary>
+    /// <summary>
+    /// Adds an applied batch to the recent changes. A learner does not, because it still serves copies, whose changes
+    /// come from invalidations.
+    /// </summary>
     public void OnApplied(Batch batch)
     {
         if (IsInSyncMaster(Role))
@@ -151,7 +158,10 @@ internal sealed class RoleManager
         }
     }
 
-    /// <summary>Restarts the recent changes at the applied position if they end before it.</summary>
+    /// <summary>
+    /// Makes <see cref="Changes"/> reach <paramref name="applied"/>. If they end before it, the changes in between are
+    /// unknown. So they are cleared, and begin again at the store's applied position.
+    /// </summary>
     public void ExtendChangesTo(LogPosition applied)
     {
         if (Changes.End.Sequence < applied.Sequence)
@@ -203,7 +213,7 @@ internal sealed class RoleManager
         }
         else
         {
-            UpdateReadSource(_source.CurrentAsOf);
+            UpdateReadSource(_readSource.CurrentAsOf);
         }
 
         if (role == NodeRole.Learner)
@@ -226,6 +236,7 @@ internal sealed class RoleManager
 
     private void OnBecamePrimary(MasterId former, MasterView view)
     {
+        // A former primary that is still in sync has handed over its role. Otherwise it has failed.
         if (view.InSyncSet.Contains(former))
         {
             _context.Log.ReceivedRole(former.Name);
@@ -233,7 +244,7 @@ internal sealed class RoleManager
         }
         else
         {
-            _lostPrimary = (former.Name, FreshnessTimestamp.Later(_source.CurrentAsOf, _enteredAt));
+            _lostPrimary = (former.Name, FreshnessTimestamp.Later(_readSource.CurrentAsOf, _enteredAt));
         }
     }
 
@@ -251,9 +262,10 @@ internal sealed class RoleManager
         }
     }
 
-    // A call without a clock drops the former estimate, which was valid only in the view in which it was received.
+    // The clock parameter is an estimate of the primary's clock. If it is omitted, the former estimate is dropped on
+    // purpose, because an estimate is valid only in the view in which it was received.
     private void UpdateReadSource(FreshnessTimestamp currentAsOf, PrimaryClockEstimate? clock = null) =>
-        _source = new ReadSource(ChooseReadSourceKind(), Views.Active?.History ?? Guid.Empty, currentAsOf, clock);
+        _readSource = new ReadSource(ChooseReadSourceKind(), Views.Active?.History ?? Guid.Empty, currentAsOf, clock);
 
     private ReadSourceKind ChooseReadSourceKind()
     {

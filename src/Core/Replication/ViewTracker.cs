@@ -36,7 +36,9 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
     /// </summary>
     public MasterView? ConflictingView => _conflictingView;
 
-    /// <summary>This node's role in the view that it acts in.</summary>
+    /// <summary>
+    /// This node's role in the view that it acts in. Without a view, it is not a master and only keeps copies.
+    /// </summary>
     public NodeRole Role => Active?.RoleOf(context.Self) ?? NodeRole.Copies;
 
     /// <summary>Returns whether this node knows no newer view.</summary>
@@ -56,7 +58,8 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
     {
         if (ClusterIdentity.Differ(context.Store.State.ClusterIdentity, view.ClusterIdentity))
         {
-            // A node of another cluster may have sent it. ClusterObserver checks the view of the registry itself.
+            // The view belongs to another cluster, so a foreign node may have sent it, and it is ignored. If the
+            // registry itself stores a view of another cluster, ClusterObserver handles that.
             return;
         }
 
@@ -65,8 +68,9 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
             return;
         }
 
-        // An announcement may arrive before this node has adopted the view that its store remembers. It must not be
-        // older than that view.
+        // After a start, Newest is null until this node adopts the view that its store remembers. A view that is
+        // announced before then is compared with the remembered one. An equal epoch passes, so that the remembered view
+        // can be adopted.
         MasterView? known = Newest ?? context.Store.State.View;
         if (view.Epoch < known?.Epoch)
         {

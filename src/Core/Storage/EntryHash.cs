@@ -7,8 +7,8 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Storage;
 
 /// <summary>
-/// Hashes live entries for <see cref="StoreState.Digest"/>. Both kinds of stores use it, because masters compare their
-/// digests.
+/// Hashes live entries for <see cref="StoreState.Digest"/>. The disk store and the memory store both use it, so that
+/// equal data has equal digests. A live entry is one that is not a tombstone.
 /// </summary>
 public static class EntryHash
 {

@@ -12,12 +12,12 @@ namespace Diststore.Core.Storage;
 /// notice them, because callers treat exceptions like lost calls.
 /// </summary>
 /// <param name="inner">The store.</param>
-/// <param name="readFailed">Called after a failed read, on any thread.</param>
-/// <param name="writeFailed">Called after a failed write, on any thread.</param>
+/// <param name="onReadFailed">Called after a failed read, on any thread.</param>
+/// <param name="onWriteFailed">Called after a failed write, on any thread.</param>
 internal sealed class FailureReportingStore(
     IStore inner,
-    Action<StoreFailedException> readFailed,
-    Action<StoreFailedException> writeFailed
+    Action<StoreFailedException> onReadFailed,
+    Action<StoreFailedException> onWriteFailed
 ) : IStore
 {
     public Guid Id => inner.Id;
@@ -34,35 +34,35 @@ internal sealed class FailureReportingStore(
         inner.WriteBackupAsync(destination, cancellationToken);
 
     public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) =>
-        ReportIfFails(inner.AdoptAsync(view, asPrimary), writeFailed);
+        ReportIfFails(inner.AdoptAsync(view, asPrimary), onWriteFailed);
 
     public ValueTask ForgetViewAsync(long epoch, Guid cluster) =>
-        ReportIfFails(inner.ForgetViewAsync(epoch, cluster), writeFailed);
+        ReportIfFails(inner.ForgetViewAsync(epoch, cluster), onWriteFailed);
 
     public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) =>
-        ReportIfFails(inner.AppendAsync(epoch, batch), writeFailed);
+        ReportIfFails(inner.AppendAsync(epoch, batch), onWriteFailed);
 
     public ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end) =>
-        ReportIfFails(inner.AlignAsync(epoch, epochs, end), writeFailed);
+        ReportIfFails(inner.AlignAsync(epoch, epochs, end), onWriteFailed);
 
-    public ValueTask<StoreState> ApplyAsync(LogPosition commit) => ReportIfFails(inner.ApplyAsync(commit), writeFailed);
+    public ValueTask<StoreState> ApplyAsync(LogPosition commit) => ReportIfFails(inner.ApplyAsync(commit), onWriteFailed);
 
     public ValueTask RememberCandidateAsync(long epoch, MasterId candidate) =>
-        ReportIfFails(inner.RememberCandidateAsync(epoch, candidate), writeFailed);
+        ReportIfFails(inner.RememberCandidateAsync(epoch, candidate), onWriteFailed);
 
     public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history) =>
-        ReportIfFails(inner.StartSyncAsync(epoch, kind, history), writeFailed);
+        ReportIfFails(inner.StartSyncAsync(epoch, kind, history), onWriteFailed);
 
     public ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page) =>
-        ReportIfFails(inner.WritePageAsync(epoch, after, page), writeFailed);
+        ReportIfFails(inner.WritePageAsync(epoch, after, page), onWriteFailed);
 
     public ValueTask<bool> WriteChangesAsync(long epoch, ChangePage page) =>
-        ReportIfFails(inner.WriteChangesAsync(epoch, page), writeFailed);
+        ReportIfFails(inner.WriteChangesAsync(epoch, page), onWriteFailed);
 
     public ValueTask<bool> CollectTombstonesAsync(DateTimeOffset orderedBefore, long keepFrom) =>
-        ReportIfFails(inner.CollectTombstonesAsync(orderedBefore, keepFrom), writeFailed);
+        ReportIfFails(inner.CollectTombstonesAsync(orderedBefore, keepFrom), onWriteFailed);
 
-    public ValueTask<Entry?> ReadAsync(string key) => ReportIfFails(inner.ReadAsync(key), readFailed);
+    public ValueTask<Entry?> ReadAsync(string key) => ReportIfFails(inner.ReadAsync(key), onReadFailed);
 
     public bool TryRead(string key, out Entry? entry)
     {
@@ -72,49 +72,49 @@ internal sealed class FailureReportingStore(
         }
         catch (StoreFailedException exception)
         {
-            readFailed(exception);
+            onReadFailed(exception);
             entry = null;
             return false;
         }
     }
 
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>
-        ReportIfFails(inner.ReadManyAsync(keys, maxBytes), readFailed);
+        ReportIfFails(inner.ReadManyAsync(keys, maxBytes), onReadFailed);
 
     public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
-        ReportIfFails(inner.ReadSnapshotAsync(keys, maxBytes), readFailed);
+        ReportIfFails(inner.ReadSnapshotAsync(keys, maxBytes), onReadFailed);
 
     public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) =>
-        ReportIfFails(inner.ReadHeadsAsync(keys), readFailed);
+        ReportIfFails(inner.ReadHeadsAsync(keys), onReadFailed);
 
     public ValueTask<bool> PurgeIdempotencyRecordsAsync() =>
-        ReportIfFails(inner.PurgeIdempotencyRecordsAsync(), writeFailed);
+        ReportIfFails(inner.PurgeIdempotencyRecordsAsync(), onWriteFailed);
 
-    public ValueTask<KeyPage> ScanAsync(KeyScan scan) => ReportIfFails(inner.ScanAsync(scan), readFailed);
+    public ValueTask<KeyPage> ScanAsync(KeyScan scan) => ReportIfFails(inner.ScanAsync(scan), onReadFailed);
 
-    public ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan) => ReportIfFails(inner.ScanHeadsAsync(scan), readFailed);
+    public ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan) => ReportIfFails(inner.ScanHeadsAsync(scan), onReadFailed);
 
     public ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes) =>
-        ReportIfFails(inner.ReadChangesAsync(since, maxBytes), readFailed);
+        ReportIfFails(inner.ReadChangesAsync(since, maxBytes), onReadFailed);
 
     public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows) =>
-        ReportIfFails(inner.ReadChangeIndexAsync(since, maxRows), readFailed);
+        ReportIfFails(inner.ReadChangeIndexAsync(since, maxRows), onReadFailed);
 
     public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit) =>
-        ReportIfFails(inner.ReadExpiredAsync(now, limit), readFailed);
+        ReportIfFails(inner.ReadExpiredAsync(now, limit), onReadFailed);
 
-    public ValueTask<ScrubResult?> ScrubAsync(bool restart) => ReportIfFails(inner.ScrubAsync(restart), readFailed);
+    public ValueTask<ScrubResult?> ScrubAsync(bool restart) => ReportIfFails(inner.ScrubAsync(restart), onReadFailed);
 
     public ValueTask<WriteOutcome> PutLocalOnlyAsync(Entry entry, long maxBytes = long.MaxValue) =>
-        ReportIfFails(inner.PutLocalOnlyAsync(entry, maxBytes), writeFailed);
+        ReportIfFails(inner.PutLocalOnlyAsync(entry, maxBytes), onWriteFailed);
 
     public ValueTask<bool> DeleteLocalOnlyAsync(string key) =>
-        ReportIfFails(inner.DeleteLocalOnlyAsync(key), writeFailed);
+        ReportIfFails(inner.DeleteLocalOnlyAsync(key), onWriteFailed);
 
-    public ValueTask<Entry?> ReadLocalOnlyAsync(string key) => ReportIfFails(inner.ReadLocalOnlyAsync(key), readFailed);
+    public ValueTask<Entry?> ReadLocalOnlyAsync(string key) => ReportIfFails(inner.ReadLocalOnlyAsync(key), onReadFailed);
 
     public ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes) =>
-        ReportIfFails(inner.ScanLocalOnlyAsync(after, through, maxBytes), readFailed);
+        ReportIfFails(inner.ScanLocalOnlyAsync(after, through, maxBytes), onReadFailed);
 
     /// <summary>Does nothing: the owner of the inner store disposes it.</summary>
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;

@@ -18,7 +18,9 @@ internal sealed class ScanSnapshots<T>(TimeProvider time, Action<T> release) : I
     private readonly Lock _lock = new();
     private readonly List<IdleSnapshot> _idle = []; // the oldest first; guarded by `_lock`
 
-    /// <summary>Reads a page from the snapshot with this id, or a new one. Keeps it if more pages follow.</summary>
+    /// <summary>
+    /// Reads a page from the snapshot with this id, or a new one. Keeps the snapshot if more pages follow.
+    /// </summary>
     public HeadPage Read(Guid id, Func<T> create, Func<T, HeadPage> read)
     {
         T snapshot = Take(id) ?? create();
@@ -30,6 +32,7 @@ internal sealed class ScanSnapshots<T>(TimeProvider time, Action<T> release) : I
         }
         finally
         {
+            // The read has failed, or this was the last page.
             if (page?.Next is null)
             {
                 release(snapshot);

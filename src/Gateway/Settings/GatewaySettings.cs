@@ -15,7 +15,9 @@ internal sealed record GatewaySettings : CommonSettings
 
     public override GatewayClusterOptions Cluster { get; } = new();
 
-    /// <summary>The nodes of <c>Cluster:Join</c>; none if it is invalid.</summary>
+    /// <summary>
+    /// The nodes' endpoints in <c>Cluster:Join</c>, to which this gateway connects; none if the setting is invalid.
+    /// </summary>
     public IReadOnlyList<GatewayEndpoint> Gateways =>
         GatewayEndpoints.TryParse(Cluster.Join?.ToString() ?? "127.0.0.1") ?? [];
 

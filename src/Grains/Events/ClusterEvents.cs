@@ -10,8 +10,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Grains.Events;
 
 /// <summary>
-/// Shares the events of all nodes. A node sends its new events to the others. It also asks the others for events after
-/// its start and when a client reads the events, because a sent event may be lost. Thread-safe.
+/// Shares the events of all nodes. A node sends its new events to the others. A sent event may be lost, so a node also
+/// asks the others for their events: after it has started, and whenever a client reads the events. Thread-safe.
 /// </summary>
 internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
 {
@@ -22,22 +22,26 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     private static readonly TimeSpan SendPeriod = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromMilliseconds(500);
 
-    private readonly EventLog _log;
+    private readonly EventLog _eventLog;
     private readonly IGrainFactory _grains;
     private readonly ClusterMembers _members;
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
-    private readonly SharedResult<bool> _readOthers; // the result is true if all other nodes replied
+    private readonly SharedResult<bool> _sharedReadOfOthers; // the result is true if all other nodes replied
 
-    // The last page of each node, without its events.
-    private readonly ConcurrentDictionary<string, EventPage> _lastRead = new(StringComparer.Ordinal);
-    private EventPage _lastSent = EventPage.None; // one caller at a time
+    // The last page that was read from each node, without its events. A page names that node's event log and the
+    // revision through which it goes, so the next read continues there.
+    private readonly ConcurrentDictionary<string, EventPage> _lastPageByNode = new(StringComparer.Ordinal);
+
+    // The last page that this node has sent, without its events. It needs no lock: StopAsync sends only after the send
+    // loop has ended.
+    private EventPage _lastSentPage = EventPage.None;
 
     /// <param name="log">The events that this node knows.</param>
     /// <param name="grains">Reaches the other nodes.</param>
     /// <param name="members">The live nodes.</param>
     /// <param name="time">The clock.</param>
-    /// <param name="logger">The log.</param>
+    /// <param name="logger">The text log of the process.</param>
     /// <param name="meters">Creates the meter. Without it there are no metrics.</param>
     public ClusterEvents(
         EventLog log,
@@ -48,14 +52,14 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
         IMeterFactory? meters = null
     )
     {
-        _log = log;
+        _eventLog = log;
         _grains = grains;
         _members = members;
         _time = time;
         _logger = logger;
 
         // On the thread pool, so that the read does not delay the grain that asks for the events.
-        _readOthers = new SharedResult<bool>(() => Task.Run(ReadOthersAsync), ReadPeriod, time);
+        _sharedReadOfOthers = new SharedResult<bool>(() => Task.Run(ReadOthersAsync), ReadPeriod, time);
         Meter? meter = meters?.CreateFor(log.Node, "Diststore.Events");
         meter?.CreateObservableGauge<double>(
             "diststore.backup.last_time",
@@ -70,14 +74,14 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     /// <inheritdoc/>
     public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default)
     {
-        await _readOthers.GetAsync().WaitAsync(cancellationToken);
-        return new EventList(_members.Current.Self, _log.Latest(limit));
+        await _sharedReadOfOthers.GetAsync().WaitAsync(cancellationToken);
+        return new EventList(_members.Current.Self, _eventLog.Latest(limit));
     }
 
     /// <inheritdoc/>
     public ValueTask ReportAsync(OperatorRequest request)
     {
-        _log.Recorder.Requested(request);
+        _eventLog.Recorder.Requested(request);
         return ValueTask.CompletedTask;
     }
 
@@ -87,7 +91,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
         await base.StopAsync(cancellationToken);
         if (!cancellationToken.IsCancellationRequested)
         {
-            await SendAsync();
+            await SendNewEventsAsync();
         }
     }
 
@@ -96,19 +100,20 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
 
     private IEnumerable<Measurement<double>> MeasureLastBackup()
     {
-        if (_log.LatestOf(EventRecorder.BackupKind) is not { } last)
+        if (_eventLog.LatestOf(EventRecorder.BackupKind) is not { } last)
         {
             return [];
         }
 
         double unixSeconds = last.ToUnixTimeMilliseconds() / 1000.0;
-        return [new Measurement<double>(unixSeconds, NodeMeters.TagOf(_log.Node))];
+        return [new Measurement<double>(unixSeconds, NodeMeters.TagOf(_eventLog.Node))];
     }
 
-    // A node that has restarted knows the former events when every other node has replied once.
+    // Events are kept only in memory. After a restart, this node knows the earlier events again once all other nodes
+    // have replied to one read.
     private async Task ReadUntilAllReplyAsync(CancellationToken stopping)
     {
-        while (!await _readOthers.GetAsync())
+        while (!await _sharedReadOfOthers.GetAsync())
         {
             await Task.Delay(ReadPeriod, _time, stopping);
         }
@@ -118,8 +123,10 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     {
         while (true)
         {
-            Task next = _log.NextRecorded;
-            await SendAsync();
+            // Taken before the sending, so that an event that is recorded during the sending or the pause ends the
+            // wait.
+            Task next = _eventLog.NextRecorded;
+            await SendNewEventsAsync();
             await Task.Delay(SendPeriod, _time, stopping);
             await next.WaitAsync(stopping);
         }
@@ -128,9 +135,9 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     private async Task<bool> ReadOthersAsync()
     {
         string[] others = [.. Others];
-        foreach (string gone in _lastRead.Keys.Except(others))
+        foreach (string gone in _lastPageByNode.Keys.Except(others))
         {
-            _lastRead.TryRemove(gone, out _);
+            _lastPageByNode.TryRemove(gone, out _);
         }
 
         bool[] replies = await Task.WhenAll(others.Select(node => TryCallAsync(node, peer => ReadAsync(node, peer))));
@@ -139,24 +146,25 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
 
     private async Task ReadAsync(string node, IPeerGrain peer)
     {
-        EventPage known = _lastRead.GetValueOrDefault(node, EventPage.None);
+        EventPage known = _lastPageByNode.GetValueOrDefault(node, EventPage.None);
         EventPage page = await peer.ReadEventsAsync(known.Log, known.Through);
         EventDraft.Validate(page.Events);
-        _log.Add(page.Events);
-        _lastRead[node] = page with { Events = [] };
+        _eventLog.Add(page.Events);
+        _lastPageByNode[node] = page with { Events = [] };
     }
 
-    private async Task SendAsync()
+    private async Task SendNewEventsAsync()
     {
-        EventPage page = _log.Read(_lastSent.Log, _lastSent.Through, onlyToSend: true);
-        _lastSent = page with { Events = [] };
+        EventPage page = _eventLog.Read(_lastSentPage.Log, _lastSentPage.Through, onlyToSend: true);
+        _lastSentPage = page with { Events = [] };
         if (page.Events.Length > 0)
         {
             await Task.WhenAll(Others.Select(node => TryCallAsync(node, peer => peer.AddEventsAsync(page.Events))));
         }
     }
 
-    // Returns false if the node does not reply in time. A later round then reads the missed events.
+    // Returns false if the node does not reply in time. The missed events are not lost: the next read of the other
+    // nodes' events, by this node or by that one, fetches them.
     private async Task<bool> TryCallAsync(string node, Func<IPeerGrain, Task> call)
     {
         try

@@ -5,30 +5,33 @@ using Diststore.Core.Model.Monitoring;
 namespace Diststore.Grains.Events;
 
 /// <summary>
-/// The latest events that a node knows: its own ones and those of other nodes. It can outlive the node's host.
-/// Thread-safe.
+/// The latest events that a node knows, in memory: its own ones and those of other nodes. It can be kept while the node
+/// restarts within its process. Thread-safe.
 /// </summary>
 public sealed class EventLog
 {
     /// <summary>
-    /// The number of events of one kind that a node records in a minute. Further ones are only in its log.
+    /// The number of events of one kind that a node records in a minute. Further ones are not kept here; they appear
+    /// only in the text log of the process.
     /// </summary>
     public const int MaxPerMinute = 30;
 
     private static readonly TimeSpan Minute = TimeSpan.FromMinutes(1);
 
     private readonly TimeProvider _time;
-    private readonly Guid _id = Guid.NewGuid();
+    private readonly Guid _eventLogId = Guid.NewGuid();
     private readonly Lock _lock = new();
 
     // The events by id. This and all following fields are guarded by _lock.
     private readonly Dictionary<string, StoredEvent> _events = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, (long Since, int Count)> _rates = new(StringComparer.Ordinal); // by kind
+
+    // For each kind of event: the timestamp at which its current minute began, and the number of events since then.
+    private readonly Dictionary<string, (long Since, int Count)> _countsByKind = new(StringComparer.Ordinal);
     private long _revision; // increases with each stored event
     private long _ownEventCount; // makes the ids of this node's events unique
-    private TaskCompletionSource _recorded = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private TaskCompletionSource _nextRecorded = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Creates an empty log.</summary>
+    /// <summary>Creates an empty event log.</summary>
     /// <param name="node">The node's name.</param>
     /// <param name="time">The clock.</param>
     public EventLog(string node, TimeProvider time)
@@ -51,7 +54,7 @@ public sealed class EventLog
         {
             lock (_lock)
             {
-                return _recorded.Task;
+                return _nextRecorded.Task;
             }
         }
     }
@@ -62,16 +65,18 @@ public sealed class EventLog
         TaskCompletionSource recorded;
         lock (_lock)
         {
-            if (!TryCountEvent(draft.Kind))
+            if (!CountAndCheckRate(draft.Kind))
             {
                 return;
             }
 
+            // If several nodes can record the same event, the draft has an id that is the same on all of them. If every
+            // node records it itself (IsSeenByAll), it need not be sent to the others.
             string id = draft.SharedId ?? NextEventId();
-            Store(draft.ToEvent(id, _time.GetUtcNow(), Node), isToSend: !draft.IsSeenByAll);
-            Trim();
-            recorded = _recorded;
-            _recorded = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            StoreIfNewOrEarlier(draft.ToEvent(id, _time.GetUtcNow(), Node), isToSend: !draft.IsSeenByAll);
+            DropEventsBeyondLimit();
+            recorded = _nextRecorded;
+            _nextRecorded = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         }
 
         recorded.SetResult();
@@ -84,10 +89,10 @@ public sealed class EventLog
         {
             foreach (ClusterEvent clusterEvent in events)
             {
-                Store(clusterEvent, isToSend: false);
+                StoreIfNewOrEarlier(clusterEvent, isToSend: false);
             }
 
-            Trim();
+            DropEventsBeyondLimit();
         }
     }
 
@@ -119,34 +124,40 @@ public sealed class EventLog
     }
 
     /// <summary>Returns the events that a reader has not yet read.</summary>
-    /// <param name="log">The id of the log that the reader has read. The id changes when this process restarts.</param>
-    /// <param name="after">The revision through which it has read that log.</param>
-    /// <param name="onlyToSend">True to return only events that the other nodes do not record themselves.</param>
+    /// <param name="log">
+    /// The id of the event log that the reader read last. Each start of this process has a new id. If it is not the
+    /// current one, the reader gets all events.
+    /// </param>
+    /// <param name="after">The revision through which the reader has read that event log.</param>
+    /// <param name="onlyToSend">
+    /// True to return only the events that this node must send: its own ones that the other nodes do not record
+    /// themselves.
+    /// </param>
     internal EventPage Read(Guid log, long after, bool onlyToSend = false)
     {
         lock (_lock)
         {
-            long from = log == _id ? after : 0;
-            IEnumerable<StoredEvent> unread = _events.Values.Where(stored => stored.Revision > from);
+            long readAfterRevision = log == _eventLogId ? after : 0;
+            IEnumerable<StoredEvent> unread = _events.Values.Where(stored => stored.Revision > readAfterRevision);
             if (onlyToSend)
             {
                 unread = unread.Where(static stored => stored.IsToSend);
             }
 
-            return new EventPage(_id, _revision, [.. unread.Select(static stored => stored.Event)]);
+            return new EventPage(_eventLogId, _revision, [.. unread.Select(static stored => stored.Event)]);
         }
     }
 
     private string NextEventId()
     {
         _ownEventCount++;
-        return $"{Node}-{_id.ToString()[..8]}-{_ownEventCount}";
+        return $"{Node}-{_eventLogId.ToString()[..8]}-{_ownEventCount}";
     }
 
     // Counts an event of this kind. Returns false if there were too many in the current minute.
-    private bool TryCountEvent(string kind)
+    private bool CountAndCheckRate(string kind)
     {
-        (long since, int count) = _rates.GetValueOrDefault(kind);
+        (long since, int count) = _countsByKind.GetValueOrDefault(kind);
         if (count == 0 || _time.GetElapsedTime(since) >= Minute)
         {
             since = _time.GetTimestamp();
@@ -154,12 +165,13 @@ public sealed class EventLog
         }
 
         count++;
-        _rates[kind] = (since, count);
+        _countsByKind[kind] = (since, count);
         return count <= MaxPerMinute;
     }
 
-    // Several nodes record the start or end of a node. The earliest time counts, so that all nodes agree.
-    private void Store(ClusterEvent clusterEvent, bool isToSend)
+    // Several nodes record the start or end of a node, under the same event id but at different times. The earliest
+    // record replaces the others, so that all nodes agree.
+    private void StoreIfNewOrEarlier(ClusterEvent clusterEvent, bool isToSend)
     {
         if (_events.TryGetValue(clusterEvent.Id, out StoredEvent? known) && known.Event.Time <= clusterEvent.Time)
         {
@@ -170,8 +182,9 @@ public sealed class EventLog
         _events[clusterEvent.Id] = new StoredEvent(clusterEvent, _revision, isToSend);
     }
 
-    // The most frequent kind loses its oldest event, so that refused connections do not displace elections.
-    private void Trim()
+    // Drops the oldest event of the most frequent kind, until the limit is met. So a flood of one kind, such as refused
+    // connections, does not displace rare events, such as elections.
+    private void DropEventsBeyondLimit()
     {
         if (_events.Count <= IClusterEvents.MaxEvents)
         {
@@ -196,5 +209,7 @@ public sealed class EventLog
         }
     }
 
+    // Revision is the value of _revision when the event was stored. IsToSend is true if this node must send the event
+    // to the other nodes.
     private sealed record StoredEvent(ClusterEvent Event, long Revision, bool IsToSend);
 }

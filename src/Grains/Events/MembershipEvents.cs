@@ -4,7 +4,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Grains.Events;
 
-/// <summary>Reports which nodes join the cluster, leave it or are lost. Every node observes that itself.</summary>
+/// <summary>
+/// Logs and records which nodes join the cluster, leave it or are lost. Every node sees these changes in the
+/// membership, so every node records them itself.
+/// </summary>
 internal sealed partial class MembershipEvents(
     IClusterMembershipService membership,
     ILocalSiloDetails local,
@@ -14,8 +17,9 @@ internal sealed partial class MembershipEvents(
 {
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        // Do not report the nodes that joined earlier. But report the join of this node, so leave it out here.
-        Dictionary<SiloAddress, SiloStatus> known = membership
+        // Only changes against these statuses are reported, so the nodes that joined earlier are not. This node is left
+        // out, so that its own join counts as a change.
+        Dictionary<SiloAddress, SiloStatus> statusBySilo = membership
             .CurrentSnapshot.Members.Values.Where(member => !member.SiloAddress.Equals(local.SiloAddress))
             .ToDictionary(static member => member.SiloAddress, static member => member.Status);
         await foreach (
@@ -24,17 +28,18 @@ internal sealed partial class MembershipEvents(
         {
             foreach (ClusterMember member in snapshot.Members.Values)
             {
-                OnStatus(member, known.GetValueOrDefault(member.SiloAddress));
+                OnStatus(member, statusBySilo.GetValueOrDefault(member.SiloAddress));
             }
 
-            known = snapshot.Members.Values.ToDictionary(
+            statusBySilo = snapshot.Members.Values.ToDictionary(
                 static member => member.SiloAddress,
                 static member => member.Status
             );
         }
     }
 
-    // Only an orderly stop begins with ShuttingDown.
+    // A silo that stops in an orderly way has the status ShuttingDown first. One that becomes Dead without that status
+    // is lost. For a silo that was unknown, before is the default value, None.
     private void OnStatus(ClusterMember member, SiloStatus before)
     {
         string silo = member.SiloAddress.ToParsableString();

@@ -26,10 +26,10 @@ public static class DiststoreGrainsExtensions
     private const int MessageOverheadBytes = 1 << 20;
 
     /// <summary>
-    /// Makes the silo a node, and adapts Orleans to it: its timeouts, its background work, and what gateways may call.
-    /// The silo must register an <see cref="IStore"/>, an <see cref="IDatagrams"/>, an <see cref="IViewStorage"/> and
-    /// an <see cref="IRequestStats"/>. The silo's name must be the node's name. If it has registered an
-    /// <see cref="EventLog"/>, the node uses that one.
+    /// Makes the silo a node. Also sets Orleans' timeouts, reduces its background work, and restricts what gateways may
+    /// call. The caller must register the services <see cref="IStore"/>, <see cref="IDatagrams"/>,
+    /// <see cref="IViewStorage"/> and <see cref="IRequestStats"/>. The silo's name must be the node's name. If the
+    /// caller has registered an <see cref="EventLog"/>, the node uses that one.
     /// </summary>
     public static ISiloBuilder AddDiststoreGrains(this ISiloBuilder builder, NodeSettings settings, int maxValueBytes)
     {
@@ -88,8 +88,9 @@ public static class DiststoreGrainsExtensions
     }
 
     /// <summary>
-    /// Detects a killed silo in about 0.4 s and a paused one in about 1 s. Removing a silo needs two votes, so that one
-    /// bad link cannot remove a healthy silo. With two silos, one vote is enough.
+    /// Makes Orleans detect a killed silo in about 0.4 s and a paused one in about 1 s. Two silos must suspect a silo
+    /// before it is declared dead, so that one bad network link cannot remove a healthy silo. In a cluster of two
+    /// silos, one suspicion is enough.
     /// </summary>
     private static ISiloBuilder ConfigureFailureDetection(this ISiloBuilder builder) =>
         builder.Configure<ClusterMembershipOptions>(static options =>
@@ -110,7 +111,8 @@ public static class DiststoreGrainsExtensions
             options.DefunctSiloExpiration = TimeSpan.FromHours(1);
             options.DefunctSiloCleanupPeriod = TimeSpan.FromMinutes(10);
 
-            // Otherwise other silos would evict a joining silo whose clock is five minutes behind.
+            // Orleans evicts a silo that has been joining for five minutes, and takes the start from that silo's clock.
+            // So it would evict a joining silo at once if its clock is five minutes behind.
             options.EvictWhenMaxJoinAttemptTimeExceeded = false;
         });
 }

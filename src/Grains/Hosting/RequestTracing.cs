@@ -9,7 +9,8 @@ public static class RequestTracing
     public static ISiloBuilder AddRequestTracing(this ISiloBuilder builder) =>
         builder.AddOutgoingGrainCallFilter<BackgroundCallFilter>().AddActivityPropagation();
 
-    // The first request can start loops that run until the node stops. Their calls do not belong to its trace.
+    // A request can start loops that run until the node stops, and they inherit its trace. Once the request's activity
+    // has stopped, this filter detaches their calls from that trace.
     private sealed class BackgroundCallFilter : IOutgoingGrainCallFilter
     {
         public Task Invoke(IOutgoingGrainCallContext context)

@@ -6,7 +6,7 @@ namespace Diststore.Server.Access;
 
 /// <summary>
 /// Logs refused requests and administrative requests. If <paramref name="includesWrites"/> is true, also logs each
-/// written key. A line contains neither tokens nor values.
+/// written key. A line names a bearer token only by its owner. It contains neither the token itself nor stored values.
 /// </summary>
 internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, ILoggerFactory loggers)
 {
@@ -28,7 +28,9 @@ internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, I
     public static string Encode(string key) => Uri.EscapeDataString(key).Replace("%2F", "/", StringComparison.Ordinal);
 
     /// <summary>
-    /// Logs a line for each of the encoded keys. Logs at most one refused request per second for each address.
+    /// Logs a request. A served request gets one line for each of its <paramref name="keys"/>, which the caller has
+    /// passed through <see cref="Encode"/>. A refused request gets one line with its first key. Only one refusal per
+    /// second is logged for each address; the others are counted as "suppressed".
     /// </summary>
     public void Record(
         IPAddress address,
@@ -40,26 +42,28 @@ internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, I
         bool isRefused
     )
     {
-        string token = principal?.Name ?? None;
+        string tokenName = principal?.Name ?? None;
         if (!isRefused)
         {
             foreach (string key in keys.DefaultIfEmpty(None))
             {
-                LogServed(token, address, method, route, key, outcome);
+                LogServed(tokenName, address, method, route, key, outcome);
             }
         }
         else if (_refusals.TryAdmit(address, out int suppressed))
         {
-            LogRefused(token, address, method, route, keys.Count > 0 ? keys[0] : None, outcome, suppressed);
+            LogRefused(tokenName, address, method, route, keys.Count > 0 ? keys[0] : None, outcome, suppressed);
         }
         else if (suppressed == 0)
         {
-            // This is the first refusal of the period that is not logged.
+            // This refusal is the first one that is suppressed since the last line for this address. So start the
+            // delayed line that reports how many were suppressed.
             _ = LogSuppressedAsync(address);
         }
     }
 
-    // The next logged refusal would report the count, but the address may never be refused again.
+    // Logs the number of suppressed refusals after one period. The line of the address's next refusal would report that
+    // number too, but the address may never be refused again.
     private async Task LogSuppressedAsync(IPAddress address)
     {
         await Task.Delay(RefusalPeriod, time);

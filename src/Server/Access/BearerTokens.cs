@@ -5,67 +5,75 @@ using Microsoft.Extensions.Primitives;
 
 namespace Diststore.Server.Access;
 
-/// <summary>Bearer tokens (RFC 6750) and their owners.</summary>
+/// <summary>
+/// Bearer tokens (RFC 6750) and their owners. The <i>hash</i> of a token is its SHA-256, as a tokens file has it. Its
+/// <i>digest</i> is an HMAC of that hash with a random secret of this process. Owners are looked up by the digest, so
+/// the time of a look-up reveals nothing about the tokens.
+/// </summary>
 internal sealed class BearerTokens
 {
-    private const string Scheme = "Bearer ";
+    private const string SchemePrefix = "Bearer ";
 
-    // The dictionary's keys are keyed hashes, so the time of a look-up reveals nothing about the tokens.
-    private static readonly byte[] Secret = RandomNumberGenerator.GetBytes(HMACSHA256.HashSizeInBytes);
+    private static readonly byte[] HmacSecret = RandomNumberGenerator.GetBytes(HMACSHA256.HashSizeInBytes);
 
-    private readonly Dictionary<UInt128, TokenPrincipal> _owners = [];
+    private readonly Dictionary<UInt128, TokenPrincipal> _ownersByDigest = [];
 
-    /// <summary>Creates admin tokens without names.</summary>
+    /// <summary>
+    /// Creates the tokens of the setting <c>Security:Tokens</c>. All have the role admin, and share one name.
+    /// </summary>
     public BearerTokens(IEnumerable<string> tokens)
     {
         foreach (string token in tokens)
         {
             byte[] hash = Hash(token);
-            _owners[DigestOf(hash)] = new TokenPrincipal(hash, TokenRole.Admin, TokenPrincipal.NameOfSettingTokens);
+            var owner = new TokenPrincipal(id: hash, TokenRole.Admin, TokenPrincipal.NameOfSettingTokens);
+            _ownersByDigest[DigestOfHash(hash)] = owner;
         }
     }
 
     /// <summary>
-    /// Creates the tokens of a file. A token whose line has not changed keeps its owner from
-    /// <paramref name="previous"/>, so that it is not revoked.
+    /// Creates the tokens of a file. A token whose line has not changed keeps its <see cref="TokenPrincipal"/> object
+    /// from <paramref name="previous"/>. So <see cref="RevokeAllBut"/> does not revoke it.
     /// </summary>
     public BearerTokens(IEnumerable<TokenLine> lines, BearerTokens previous)
     {
         foreach (TokenLine line in lines)
         {
-            UInt128 digest = DigestOf(line.Hash);
+            UInt128 digest = DigestOfHash(line.Hash);
             TokenPrincipal? owner = previous.Find(digest);
             if (owner is null || !Matches(owner, line))
             {
-                owner = new TokenPrincipal(Encoding.UTF8.GetBytes(line.Name), line.Role, line.Name, line.Prefix);
+                owner = new TokenPrincipal(id: Encoding.UTF8.GetBytes(line.Name), line.Role, line.Name, line.Prefix);
             }
 
-            _owners[digest] = owner;
+            _ownersByDigest[digest] = owner;
         }
     }
 
-    public int Count => _owners.Count;
+    public int Count => _ownersByDigest.Count;
 
     /// <summary>Returns the digest of a request's token, valid or not; null if the header has no token.</summary>
     public static UInt128? DigestOf(StringValues authorization)
     {
         string? header = authorization.Count == 1 ? authorization[0] : null;
-        if (header is null || !header.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase))
+        if (header is null || !header.StartsWith(SchemePrefix, StringComparison.OrdinalIgnoreCase))
         {
             return null;
         }
 
-        string token = header[Scheme.Length..].Trim();
-        return DigestOf(Hash(token));
+        string token = header[SchemePrefix.Length..].Trim();
+        return DigestOfHash(Hash(token));
     }
 
     /// <summary>Returns the owner of a token by its digest; null if the token is unknown.</summary>
-    public TokenPrincipal? Find(UInt128 digest) => _owners.GetValueOrDefault(digest);
+    public TokenPrincipal? Find(UInt128 digest) => _ownersByDigest.GetValueOrDefault(digest);
 
-    /// <summary>Revokes the tokens that are not in <paramref name="next"/>.</summary>
+    /// <summary>
+    /// Revokes the tokens that <paramref name="next"/> lacks, or has with another name, role or prefix.
+    /// </summary>
     public void RevokeAllBut(BearerTokens next)
     {
-        foreach ((UInt128 digest, TokenPrincipal principal) in _owners)
+        foreach ((UInt128 digest, TokenPrincipal principal) in _ownersByDigest)
         {
             if (next.Find(digest) != principal)
             {
@@ -80,10 +88,10 @@ internal sealed class BearerTokens
     private static byte[] Hash(string token) => SHA256.HashData(Encoding.UTF8.GetBytes(token));
 
     // Returns the first half of the HMAC. Its 128 bits are too many to guess.
-    private static UInt128 DigestOf(ReadOnlySpan<byte> hash)
+    private static UInt128 DigestOfHash(ReadOnlySpan<byte> hash)
     {
         Span<byte> digest = stackalloc byte[HMACSHA256.HashSizeInBytes];
-        HMACSHA256.HashData(Secret, hash, digest);
+        HMACSHA256.HashData(HmacSecret, hash, digest);
         return MemoryMarshal.Read<UInt128>(digest);
     }
 }

@@ -5,7 +5,10 @@ namespace Diststore.Server.Access;
 /// <summary>Reloads the changed <see cref="WatchedFiles"/> of a host. Logs each change and each new warning.</summary>
 internal sealed partial class FileWatcher(TimeProvider time, ILogger<FileWatcher> logger) : IDisposable
 {
-    /// <summary>The interval between checks of the files. A change takes effect when two checks have seen it.</summary>
+    /// <summary>
+    /// The interval between checks of the files. A change takes effect when two checks in a row have read the same
+    /// content, so that a half-written file is not loaded.
+    /// </summary>
     public static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
 
     private readonly List<ITimer> _timers = [];
@@ -13,8 +16,10 @@ internal sealed partial class FileWatcher(TimeProvider time, ILogger<FileWatcher
     /// <summary>Starts to watch files. Call it while the host is being built.</summary>
     public void Add(WatchedFiles files)
     {
-        string version = files.Version;
+        string loggedVersion = files.Version;
         IReadOnlyList<string> loggedWarnings = [];
+
+        // The timer and Check refer to each other, so the variable must exist first. Check starts the timer.
         ITimer timer = null!;
         timer = time.CreateTimer(_ => Check(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         _timers.Add(timer);
@@ -23,9 +28,9 @@ internal sealed partial class FileWatcher(TimeProvider time, ILogger<FileWatcher
         void Check()
         {
             files.Reload(time);
-            if (version != files.Version)
+            if (loggedVersion != files.Version)
             {
-                version = files.Version;
+                loggedVersion = files.Version;
                 LogReloaded(files.Setting, files.Description);
             }
 

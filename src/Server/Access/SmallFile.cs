@@ -15,7 +15,7 @@ public static class SmallFile
     /// <param name="content">Receives the content; at least one byte longer than <paramref name="maxBytes"/>.</param>
     /// <param name="length">The length of the content.</param>
     /// <param name="isExposed">
-    /// True if all users can read the file, or if a user who is not its owner can change it.
+    /// True if all users can read the file, or if a user who is not its owner can change it. Always false on Windows.
     /// </param>
     public static string? Read(string path, int maxBytes, Span<byte> content, out int length, out bool isExposed)
     {
@@ -33,6 +33,8 @@ public static class SmallFile
             );
             isExposed =
                 !OperatingSystem.IsWindows() && (File.GetUnixFileMode(file.SafeFileHandle) & ExposingModes) != 0;
+
+            // One byte more than the maximum shows whether the file is too long.
             length = file.ReadAtLeast(content[..(maxBytes + 1)], maxBytes + 1, throwOnEndOfStream: false);
             if (length > maxBytes)
             {

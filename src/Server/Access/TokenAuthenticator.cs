@@ -2,7 +2,9 @@ using Microsoft.Extensions.Primitives;
 
 namespace Diststore.Server.Access;
 
-/// <summary>Finds the owners of tokens, for HTTP and Redis. Without any tokens every request is allowed.</summary>
+/// <summary>
+/// Finds the owners of bearer tokens, for HTTP and Redis. If no tokens are configured, every request is allowed.
+/// </summary>
 /// <param name="adminTokens">Tokens with all rights.</param>
 /// <param name="file">Tokens with roles.</param>
 internal sealed class TokenAuthenticator(IReadOnlyList<string> adminTokens, TokensFile? file)

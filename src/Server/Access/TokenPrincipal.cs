@@ -6,7 +6,10 @@ using Microsoft.AspNetCore.Http.Features.Authentication;
 namespace Diststore.Server.Access;
 
 /// <summary>The owner of a token.</summary>
-/// <param name="id">The token's name in the file, or its SHA-256 if it has no name.</param>
+/// <param name="id">
+/// Separates the idempotency keys of different owners: the token's name in the tokens file as UTF-8, or the SHA-256 of
+/// a token of the setting <c>Security:Tokens</c>.
+/// </param>
 /// <param name="role">The role of the token.</param>
 /// <param name="name">The token's name for the audit log.</param>
 /// <param name="prefix">The prefix of the keys that the token can use; null for all keys.</param>
@@ -37,12 +40,16 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
     /// <summary>A cancellation token that is cancelled when the bearer token is no longer valid.</summary>
     public CancellationToken Revoked => _revoked.Token;
 
-    /// <summary>Returns the token of a request; null if it has no valid one, or if no token is required.</summary>
-    /// <remarks><see cref="HttpContext.User"/> would allocate a user for each request without a token.</remarks>
+    /// <summary>
+    /// Returns the owner of a request's bearer token; null if the request has no valid token, or needs none.
+    /// </summary>
+    /// <remarks><see cref="HttpContext.User"/> is avoided: it allocates an empty user if there is none.</remarks>
     public static TokenPrincipal? Of(HttpContext context) =>
         context.Features.Get<IHttpAuthenticationFeature>()?.User as TokenPrincipal;
 
-    /// <summary>Returns the name of a request's token; null if no token is required.</summary>
+    /// <summary>
+    /// Returns the name of the owner of a request's bearer token; null if <see cref="Of"/> finds no owner.
+    /// </summary>
     public static string? NameOf(HttpContext context) => Of(context)?.Name;
 
     /// <summary>Returns an identity with a role and all lower ones.</summary>
@@ -52,6 +59,9 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
         return new ClaimsIdentity(roles.Select(static name => new Claim(ClaimTypes.Role, name)), Scheme);
     }
 
-    /// <summary>Cancels <see cref="Revoked"/> on another thread, because the caller holds a lock.</summary>
+    /// <summary>
+    /// Cancels <see cref="Revoked"/>. Its callbacks run on another thread, because the caller holds the lock under
+    /// which the tokens file is reloaded.
+    /// </summary>
     public void Revoke() => _ = _revoked.CancelAsync();
 }

@@ -6,7 +6,8 @@ public sealed class TokensFile : WatchedFiles
     /// <summary>The maximum number of lines, including comments and empty lines.</summary>
     public const int MaxLines = 1000;
 
-    // A line without a prefix has at most 136 characters. The rest is for prefixes and comments.
+    // The maximum length of the file. A line without a prefix has at most 136 characters, so MaxLines of them take
+    // 136,000 bytes. The remaining bytes are for prefixes and comments.
     private const int MaxBytes = 200 * 1024;
 
     private readonly SettingFile _file;

@@ -21,17 +21,17 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
     private static readonly TimeSpan SettlingTime = TimeSpan.FromMilliseconds(500);
 
     private readonly Lock _gate = new();
-    private string _seen = ""; // the hash or the error of the last check; guarded by _gate
-    private long _seenSince; // the timestamp at which _seen changed; guarded by _gate
-    private volatile string _loaded = ""; // hash; written under _gate
-    private volatile string? _problem;
-    private volatile bool _isExposed;
+    private string _lastHashOrError = ""; // the result of the last Read; guarded by _gate
+    private long _unchangedSince; // the timestamp at which _lastHashOrError changed; guarded by _gate
+    private volatile string _loadedHash = ""; // the hash of the content in use; written under _gate
+    private volatile string? _loadError; // why the changed files are not in use
+    private volatile bool _isSecretExposed; // other users can read or change the secret file
 
     /// <summary>The setting of the first file. It identifies these files in logs and metrics.</summary>
     public string Setting => files[0].Setting;
 
     /// <summary>True if the files have changed but are invalid, so that the previous content is in use.</summary>
-    public bool IsOutdated => _problem is not null;
+    public bool IsOutdated => _loadError is not null;
 
     /// <summary>The problems that an operator should act on, as sentences without final periods.</summary>
     public virtual IReadOnlyList<string> Warnings
@@ -39,12 +39,12 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
         get
         {
             List<string> warnings = [];
-            if (_problem is { } problem)
+            if (_loadError is { } problem)
             {
                 warnings.Add($"{problem}; the previous content stays in use");
             }
 
-            if (_isExposed)
+            if (_isSecretExposed)
             {
                 warnings.Add(SmallFile.Warning(secret.Setting, secret.Path).TrimEnd('.'));
             }
@@ -53,33 +53,35 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
         }
     }
 
-    /// <summary>Identifies the content that is in use.</summary>
-    internal string Version => _loaded;
+    /// <summary>The hash of the content that is in use. It changes with each successful reload.</summary>
+    internal string Version => _loadedHash;
 
     /// <summary>Describes the content that is in use, for the log.</summary>
     internal abstract string Description { get; }
 
     /// <summary>
-    /// Loads changed files. Compares their content, because a replaced file can have the same time and length.
+    /// Reads the files, and loads them if they have changed and then stayed the same for <see cref="SettlingTime"/>.
+    /// Compares their content, because a replaced file can have the same modification time and length.
     /// </summary>
     internal void Reload(TimeProvider time)
     {
         lock (_gate)
         {
             (string hashOrError, string[]? texts) = Read();
-            if (hashOrError != _seen)
+            if (hashOrError != _lastHashOrError)
             {
-                _seen = hashOrError;
-                _seenSince = time.GetTimestamp();
+                _lastHashOrError = hashOrError;
+                _unchangedSince = time.GetTimestamp();
             }
-            else if (hashOrError == _loaded)
+            else if (hashOrError == _loadedHash)
             {
-                _problem = null;
+                _loadError = null;
             }
-            else if (time.GetElapsedTime(_seenSince) >= SettlingTime)
+            else if (time.GetElapsedTime(_unchangedSince) >= SettlingTime)
             {
-                // Each check tries again, because a certificate that is not valid yet can become valid.
-                _problem = texts is null ? hashOrError : TryLoad(texts, hashOrError);
+                // After a failure, each later call tries to load the same content again, because a certificate that is
+                // not valid yet can become valid.
+                _loadError = texts is null ? hashOrError : LoadOrGetError(texts, hashOrError);
             }
         }
     }
@@ -101,8 +103,8 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
         }
 
         Load(texts);
-        _seen = hashOrError;
-        _loaded = hashOrError;
+        _lastHashOrError = hashOrError;
+        _loadedHash = hashOrError;
     }
 
     /// <summary>Puts the texts of the files into use.</summary>
@@ -110,12 +112,12 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
     private protected abstract void Load(string[] texts);
 
     // Returns the error message, or null if the texts are now in use.
-    private string? TryLoad(string[] texts, string hash)
+    private string? LoadOrGetError(string[] texts, string hash)
     {
         try
         {
             Load(texts);
-            _loaded = hash;
+            _loadedHash = hash;
             return null;
         }
         catch (InvalidDataException exception)
@@ -137,7 +139,7 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
                 string? problem = SmallFile.Read(file.Path, maxBytes, buffer, out int length, out bool isExposed);
                 if (file == secret)
                 {
-                    _isExposed = isExposed;
+                    _isSecretExposed = isExposed;
                 }
 
                 if (problem is not null)

@@ -28,8 +28,12 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
 
     private const long NotWaiting = long.MaxValue;
 
-    private long _unreadSince = NotWaiting; // timestamp; written by the sender
-    private long _bodyDueSince = NotWaiting; // timestamp; written by the reader of the body
+    // The timestamp since which a flush waits for the client to read. Written only by the code that sends the response.
+    private long _unreadSince = NotWaiting;
+
+    // The timestamp by which the received part of the body was due at the minimum rate. The time since then is the lag
+    // of the body. Written only by the code that reads the body.
+    private long _bodyDueSince = NotWaiting;
 
     /// <summary>The timestamp since which the client has stalled; null if it makes progress.</summary>
     public long? StalledSince
@@ -81,7 +85,10 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
     /// <summary>Ends the wait for the body.</summary>
     public void EndBody() => Volatile.Write(ref _bodyDueSince, NotWaiting);
 
-    /// <summary>Starts a timer that aborts after <see cref="ReadTimeout"/>, unless it is disposed first.</summary>
+    /// <summary>
+    /// Starts a timer that aborts the connection or request after <see cref="ReadTimeout"/>, unless it is disposed
+    /// first.
+    /// </summary>
     public ITimer StartReadTimer() =>
         time.CreateTimer(
             static progress => ((ClientProgress)progress!).AbortSlowClient(),

@@ -10,18 +10,20 @@ namespace Diststore.Server.Connections;
 /// </summary>
 internal static class ClientSockets
 {
+    // Keepalive: the silence before the first probe, the time between probes, and the number of unanswered probes after
+    // which the connection is closed.
     private const int IdleSeconds = 60;
     private const int IntervalSeconds = 10;
     private const int Probes = 3;
 
     // Keepalive sends no probes while data is unacknowledged. Without this timeout, Linux would retransmit that data
     // for 15 minutes.
-    private const int TcpUserTimeout = 18; // TCP_USER_TIMEOUT, see tcp(7)
+    private const int TcpUserTimeoutOption = 18; // the number of TCP_USER_TIMEOUT, see tcp(7)
     private const int UserTimeoutMilliseconds = (IdleSeconds + (Probes * IntervalSeconds)) * 1000;
 
     // Without this limit, Linux would buffer megabytes for a slow client. The server would see no progress until the
     // client had read a third of them.
-    private const int TcpNotSentLowWater = 25; // TCP_NOTSENT_LOWAT
+    private const int TcpNotSentLowWaterOption = 25; // the number of TCP_NOTSENT_LOWAT
     private const int MaxUnsentBytes = 256 * 1024;
 
     /// <summary>Creates a socket for listening. Its connections inherit the options.</summary>
@@ -35,9 +37,9 @@ internal static class ClientSockets
         if (OperatingSystem.IsLinux())
         {
             byte[] timeout = BitConverter.GetBytes(UserTimeoutMilliseconds);
-            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpUserTimeout, timeout);
+            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpUserTimeoutOption, timeout);
             byte[] unsent = BitConverter.GetBytes(MaxUnsentBytes);
-            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpNotSentLowWater, unsent);
+            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpNotSentLowWaterOption, unsent);
         }
 
         return socket;

@@ -12,11 +12,11 @@ namespace Diststore.Server.Connections;
 /// are required, connections without a valid one are replaced first, even busy ones. Subscribers are never idle,
 /// so they get only half of the connections. Thread-safe.
 /// </summary>
-internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogger logger) : IDisposable
+internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider time, ILogger logger) : IDisposable
 {
     /// <summary>
-    /// The time that clients get to read their last responses when the host stops. The node needs the remaining time to
-    /// hand over its role.
+    /// The time that clients get to read their last responses when the host stops. It is only a part of the time for
+    /// the shutdown, because the node needs the rest to hand over its role.
     /// </summary>
     public static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(10);
 
@@ -24,15 +24,18 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
 
     private readonly Lock _lock = new();
     private readonly List<TrackedConnection> _open = []; // guarded by _lock
-    private readonly RefusalLimit _refusedConnections = new(time, LogPeriod);
-    private readonly RefusalLimit _refusedSubscribers = new(time, LogPeriod);
+
+    // Each limit admits one line of the log in each period. It is for all clients together, so it gets IPAddress.None
+    // instead of the client's address.
+    private readonly RefusalLimit _connectionRefusalLines = new(time, LogPeriod);
+    private readonly RefusalLimit _subscriberRefusalLines = new(time, LogPeriod);
     private int _subscribers; // guarded by _lock
     private ITimer? _stopTimer;
 
     /// <summary>
     /// The maximum number of subscribers: Redis clients that subscribe or track keys, and HTTP watchers.
     /// </summary>
-    public int MaxSubscribers { get; } = Math.Max(1, max / 2);
+    public int MaxSubscribers { get; } = Math.Max(1, maxConnections / 2);
 
     /// <summary>The number of open connections.</summary>
     public int Count
@@ -94,7 +97,7 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
             }
         }
 
-        if (_refusedSubscribers.TryAdmit(IPAddress.None, out _))
+        if (_subscriberRefusalLines.TryAdmit(IPAddress.None, out _))
         {
             LogSubscriberRefused(MaxSubscribers);
         }
@@ -111,7 +114,10 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
         }
     }
 
-    /// <summary>Serves a new connection. At the limit, sends <paramref name="refusal"/> and closes it.</summary>
+    /// <summary>
+    /// Serves a new connection. If the limit is reached and no connection can be replaced, sends the bytes of
+    /// <paramref name="refusal"/>, if any, and closes the new connection.
+    /// </summary>
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve, byte[]? refusal = null)
     {
         var tracked = new TrackedConnection(connection, time);
@@ -142,9 +148,9 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
 
     private async Task RefuseAsync(ConnectionContext connection, byte[]? refusal)
     {
-        if (_refusedConnections.TryAdmit(IPAddress.None, out _))
+        if (_connectionRefusalLines.TryAdmit(IPAddress.None, out _))
         {
-            LogConnectionRefused(connection.RemoteEndPoint, max);
+            LogConnectionRefused(connection.RemoteEndPoint, maxConnections);
         }
 
         if (refusal is null)
@@ -162,7 +168,7 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
         replaced = null;
         lock (_lock)
         {
-            while (_open.Count >= max && replaced is null)
+            while (_open.Count >= maxConnections && replaced is null)
             {
                 TrackedConnection? candidate = FindConnectionToClose();
                 if (candidate is null)
@@ -214,6 +220,7 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
     // Moves the last connection into the gap, so that no other index changes.
     private void Remove(TrackedConnection connection)
     {
+        // A connection that was replaced has already been removed.
         if (connection.Index >= 0)
         {
             TrackedConnection last = _open[^1];

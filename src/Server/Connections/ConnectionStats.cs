@@ -10,17 +10,17 @@ internal sealed class ConnectionStats
     private long _writes;
     private long _errors;
     private long _bytes;
-    private RequestCounts _collected; // guarded by the lock of RequestStats
+    private RequestCounts _collected; // the counts at the last call of Collect; guarded by the lock of RequestStats
 
     /// <summary>
-    /// The name of the last request's token; null without one. Written under the lock of RequestStats.
+    /// The name of the last request's access token; null without one. Written under the lock of RequestStats.
     /// </summary>
     public string? Token { get; set; }
 
-    /// <summary>Counts read keys.</summary>
+    /// <summary>Adds to the number of keys that were read.</summary>
     public void AddReads(int keys) => Interlocked.Add(ref _reads, keys);
 
-    /// <summary>Counts read keys for which another process was called.</summary>
+    /// <summary>Adds to the number of keys whose read needed a call to another process.</summary>
     public void AddForwarded(int keys) => Interlocked.Add(ref _forwarded, keys);
 
     /// <summary>Counts a request that writes.</summary>

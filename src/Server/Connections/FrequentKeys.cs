@@ -3,10 +3,11 @@ using System.Runtime.InteropServices;
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// Finds the keys with the most reads in limited memory, with the algorithm Space-Saving (Metwally, Agrawal and
-/// El Abbadi, "Efficient Computation of Frequent and Top-k Elements in Data Streams", ICDT 2005). At the limit a new
-/// item replaces the rarest one and takes over its weight, but not its reads. So the reads are never too high. Not
-/// thread-safe.
+/// Finds the keys with the most reads in limited memory, with the algorithm Space-Saving (Metwally, Agrawal and El
+/// Abbadi, "Efficient Computation of Frequent and Top-k Elements in Data Streams", ICDT 2005). Each item has two
+/// counts: its weight decides which item is replaced, and its reads are reported. At the capacity, a new item replaces
+/// the one with the least weight and takes over that weight, but not its reads. So the reported reads are never too
+/// high. Not thread-safe.
 /// </summary>
 /// <param name="capacity">The maximum number of items. A key with more than 1/capacity of all reads is found.</param>
 internal sealed class FrequentKeys(int capacity)
@@ -14,7 +15,7 @@ internal sealed class FrequentKeys(int capacity)
     // Items that have decayed below this weight are dropped.
     private const double MinWeight = 0.01;
 
-    private readonly Dictionary<string, int> _indexes = [];
+    private readonly Dictionary<string, int> _indexes = []; // the index in _items of each key
     private readonly List<Item> _items = [];
 
     /// <summary>The items, in no order.</summary>
@@ -56,6 +57,7 @@ internal sealed class FrequentKeys(int capacity)
         }
     }
 
+    // Moves the last item into the gap, so that no other index changes.
     private void RemoveAt(int index)
     {
         Item last = _items[^1];

@@ -23,7 +23,10 @@ internal sealed class Http2Requests(HttpScheduler scheduler, TimeProvider time)
 
     private readonly HashSet<ClientProgress> _running = []; // guarded by a lock on itself
 
-    /// <summary>The timestamp since which all requests have stalled; null if one makes progress.</summary>
+    /// <summary>
+    /// The timestamp since which all requests have stalled, which is that of the last one to stall. Null if a request
+    /// makes progress, or none runs.
+    /// </summary>
     public long? StalledSince
     {
         get
@@ -33,14 +36,14 @@ internal sealed class Http2Requests(HttpScheduler scheduler, TimeProvider time)
                 long? since = null;
                 foreach (ClientProgress request in _running)
                 {
-                    if (request.StalledSince is not { } stalled)
+                    if (request.StalledSince is not { } requestSince)
                     {
                         return null;
                     }
 
-                    if (since is null || stalled > since)
+                    if (since is null || requestSince > since)
                     {
-                        since = stalled;
+                        since = requestSince;
                     }
                 }
 

@@ -8,19 +8,20 @@ using ReadResult = System.IO.Pipelines.ReadResult;
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// Queues the work of HTTP connections and runs it on a few workers of the thread pool. Otherwise messages between
-/// nodes would wait in the pool's queue behind thousands of requests. Thread-safe.
+/// Queues the work of client connections, for HTTP and for Redis, and runs it on a few workers of the thread pool.
+/// Otherwise messages between nodes would wait in the pool's queue behind thousands of requests. Thread-safe.
 /// </summary>
 internal sealed class HttpScheduler : IThreadPoolWorkItem
 {
-    // A worker returns to the pool's queue after this many work items. They take some hundred microseconds.
-    private const int ItemsPerRun = 16;
+    // After this many work items, a worker gives its thread back and queues itself in the thread pool again. That many
+    // items take some hundred microseconds together.
+    private const int MaxItemsBeforeYield = 16;
 
-    // Shorter responses are sent at once, without the queue.
+    // A flush of at least this size moves to a worker first. Shorter ones are sent at once, on the calling thread.
     private const int MinQueuedSendBytes = 16 * 1024;
 
     [ThreadStatic]
-    private static bool _isWorker;
+    private static bool _isWorkerThread; // true while this thread runs a work item
 
     private readonly ConcurrentQueue<Action> _work = new();
     private readonly int _maxWorkers;
@@ -58,7 +59,8 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
     public PipeReader Schedule(PipeReader reader) => new QueuedReader(reader, this);
 
     /// <summary>
-    /// Returns a writer whose flushes continue on this scheduler. <paramref name="client"/> limits their duration.
+    /// Returns a writer whose flushes continue on this scheduler. If <paramref name="client"/> is set, it aborts a
+    /// flush that waits too long for the client to read.
     /// </summary>
     public PipeWriter Schedule(PipeWriter writer, ClientProgress? client) => new QueuedWriter(writer, this, client);
 
@@ -77,7 +79,7 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
         if (_work.IsEmpty && ThreadPool.PendingWorkItemCount == 0 && TryReserveWorker())
         {
             Run(work);
-            EndRun();
+            ReleaseWorker();
             return;
         }
 
@@ -87,41 +89,42 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
     /// <summary>Runs some work items.</summary>
     void IThreadPoolWorkItem.Execute()
     {
-        for (int i = 0; i < ItemsPerRun && _work.TryDequeue(out Action? work); i++)
+        for (int i = 0; i < MaxItemsBeforeYield && _work.TryDequeue(out Action? work); i++)
         {
             Run(work);
         }
 
-        EndRun();
+        ReleaseWorker();
     }
 
     private void Enqueue(Action work)
     {
         _work.Enqueue(work);
-        AddWorker();
+        StartWorkerIfAllowed();
     }
 
-    // A work item can call Add, which may run another item on this thread. So the flag is restored, not cleared.
+    // A work item can cause another item to run on this thread, nested in it. So _isWorkerThread is restored
+    // afterwards, not cleared.
     private static void Run(Action work)
     {
-        bool wasWorker = _isWorker;
-        _isWorker = true;
+        bool wasWorker = _isWorkerThread;
+        _isWorkerThread = true;
         work();
-        _isWorker = wasWorker;
+        _isWorkerThread = wasWorker;
     }
 
-    private void EndRun()
+    private void ReleaseWorker()
     {
         Interlocked.Decrement(ref _workers);
 
         // An item that was queued while this worker was still counted may have started no worker.
         if (!_work.IsEmpty)
         {
-            AddWorker();
+            StartWorkerIfAllowed();
         }
     }
 
-    private void AddWorker()
+    private void StartWorkerIfAllowed()
     {
         if (TryReserveWorker())
         {
@@ -151,24 +154,24 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
     // Continues reads on the scheduler. A connection that always has data yields after some reads.
     private sealed class QueuedReader(PipeReader inner, HttpScheduler scheduler) : PipeReader
     {
-        private int _syncReads; // consecutive reads without a wait
+        private int _readsWithoutWait; // consecutive ones
 
         public override ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
         {
             ValueTask<ReadResult> read = inner.ReadAsync(cancellationToken);
             if (!read.IsCompleted)
             {
-                _syncReads = 0;
+                _readsWithoutWait = 0;
                 return ContinueOnSchedulerAsync(read, scheduler._runOrEnqueue);
             }
 
-            _syncReads++;
-            if (_syncReads < ItemsPerRun)
+            _readsWithoutWait++;
+            if (_readsWithoutWait < MaxItemsBeforeYield)
             {
                 return read;
             }
 
-            _syncReads = 0;
+            _readsWithoutWait = 0;
             return ContinueOnSchedulerAsync(read, scheduler._alwaysEnqueue);
         }
 
@@ -197,7 +200,8 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
         }
     }
 
-    // Continues flushes on the scheduler. The transport sends on the thread that flushes, which can take long.
+    // Continues flushes on the scheduler. It also starts large flushes there, because the transport sends on the thread
+    // that flushes, which can take long.
     private sealed class QueuedWriter(PipeWriter inner, HttpScheduler scheduler, ClientProgress? client) : PipeWriter
     {
         public override bool CanGetUnflushedBytes => inner.CanGetUnflushedBytes;
@@ -218,7 +222,7 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
 
         public override ValueTask<FlushResult> FlushAsync(CancellationToken cancellationToken = default)
         {
-            if (inner.UnflushedBytes >= MinQueuedSendBytes && !_isWorker)
+            if (inner.UnflushedBytes >= MinQueuedSendBytes && !_isWorkerThread)
             {
                 return FlushOnSchedulerAsync(cancellationToken);
             }

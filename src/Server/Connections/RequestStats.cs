@@ -21,19 +21,23 @@ internal sealed class RequestStats : IRequestStats
     private readonly ServerOptions _options;
     private readonly TimeProvider _time;
     private readonly Lock _lock = new();
-    private readonly DecayingWindow _window = new(TimeSpan.FromSeconds(5)); // guarded by _lock, like all below
+
+    // _lock guards all fields below. Older counts fade out within a window: rates and latencies within _requestWindow,
+    // and the reads of hot keys within _keyWindow.
+    private readonly DecayingWindow _requestWindow = new(TimeSpan.FromSeconds(5));
     private readonly DecayingWindow _keyWindow = new(TimeSpan.FromSeconds(HotKeys.WindowSeconds));
-    private readonly FrequentKeys _keys = new(MaxKeys);
+    private readonly FrequentKeys _hotKeys = new(MaxKeys);
     private readonly LatencyHistogram _readLatencies = new();
     private readonly LatencyHistogram _writeLatencies = new();
     private readonly SampleRate _readSampler = new();
     private readonly SampleRate _writeSampler = new();
 
-    // Has only the names of valid tokens, so a client cannot make it grow.
+    // The number of writes by the name of the access token. It has only the names of valid tokens, so a client cannot
+    // make it grow.
     private readonly Dictionary<string, long> _writesByToken = new(StringComparer.Ordinal);
-    private RequestCounts _total;
-    private double _keyReads;
-    private long _collectedAt; // written under _lock
+    private RequestCounts _decayedCounts; // of all connections, in _requestWindow
+    private double _keyReads; // the estimated reads of all keys, in _keyWindow
+    private long _collectedAt; // the timestamp of the last collection; read also without the lock
 
     /// <param name="connections">The open connections.</param>
     /// <param name="options">The options of the API.</param>
@@ -61,12 +65,14 @@ internal sealed class RequestStats : IRequestStats
             connection.Transport = transport;
             lock (_lock)
             {
-                Collect(stats, weight: 1);
+                Collect(stats, decayFactor: 1);
             }
         }
     }
 
-    /// <summary>Attributes the next requests of a connection to a token, or to no token if it is null.</summary>
+    /// <summary>
+    /// Attributes the next requests of a connection to the access token with this name, or to no token if it is null.
+    /// </summary>
     public void SetToken(ConnectionStats connection, string? token)
     {
         if (!ReferenceEquals(connection.Token, token))
@@ -74,7 +80,7 @@ internal sealed class RequestStats : IRequestStats
             // A proxy can use one connection for several clients. Requests that still run count for the new token.
             lock (_lock)
             {
-                Collect(connection, weight: 1);
+                Collect(connection, decayFactor: 1);
                 connection.Token = token;
             }
         }
@@ -101,7 +107,7 @@ internal sealed class RequestStats : IRequestStats
         }
         else
         {
-            connection.AddReads(1);
+            connection.AddReads(1); // for the first key; further keys are added below
             connection.AddForwarded(isForwarded ? Math.Max(1, keys.Length) : 0);
         }
 
@@ -131,7 +137,10 @@ internal sealed class RequestStats : IRequestStats
         }
     }
 
-    /// <summary>Counts the keys of a request that reads many. The request itself counts as one read.</summary>
+    /// <summary>
+    /// Counts and samples the keys of a request that reads many. The request itself is counted elsewhere as one read,
+    /// so this adds one read less than there are keys.
+    /// </summary>
     public void OnKeys(ConnectionStats connection, string[] keys)
     {
         connection.AddReads(keys.Length - 1);
@@ -143,7 +152,7 @@ internal sealed class RequestStats : IRequestStats
                 lock (_lock)
                 {
                     _readSampler.OnSample();
-                    AddKey(key, weight);
+                    AddKeyRead(key, weight);
                 }
             }
         }
@@ -157,29 +166,32 @@ internal sealed class RequestStats : IRequestStats
     /// <inheritdoc/>
     public ProcessStats Read(bool withKeys)
     {
-        int open = _connections.Count;
+        int openConnections = _connections.Count;
         lock (_lock)
         {
             CollectAll();
 
-            RequestCounts rates = _total.Times(1 / _window.Seconds);
+            RequestCounts rates = _decayedCounts.Times(1 / _requestWindow.Seconds);
 
-            // A read that is repeated after a wait for memory can be forwarded twice. That could make the hits
-            // negative.
+            // Hits are the reads less the forwarded reads. A read that is repeated after a wait for memory can be
+            // forwarded twice, which could make the hits negative.
             rates = rates with { Hits = Math.Max(0, rates.Hits) };
             return new ProcessStats(
                 _options.Name,
                 rates,
                 _readLatencies.Percentile(LatencyPercentile),
                 _writeLatencies.Percentile(LatencyPercentile),
-                open,
+                openConnections,
                 _keyReads / _keyWindow.Seconds,
                 withKeys ? TopKeys() : []
             );
         }
     }
 
-    /// <summary>Adds a request to the sample. <paramref name="key"/> is the key that it has read, or null.</summary>
+    /// <summary>
+    /// Adds a request to the sample. <paramref name="key"/> is the key that it has read, or null.
+    /// <paramref name="weight"/> is the number of requests that it stands for, from <see cref="NextWeight"/>.
+    /// </summary>
     public void Record(bool isWrite, string? key, int weight, TimeSpan latency)
     {
         lock (_lock)
@@ -189,7 +201,7 @@ internal sealed class RequestStats : IRequestStats
             latencies.Add(latency, weight);
             if (key is not null)
             {
-                AddKey(key, weight);
+                AddKeyRead(key, weight);
             }
         }
     }
@@ -206,10 +218,10 @@ internal sealed class RequestStats : IRequestStats
 
     private SampleRate SamplerOf(bool isWrite) => isWrite ? _writeSampler : _readSampler;
 
-    private void AddKey(string key, int weight)
+    private void AddKeyRead(string key, int weight)
     {
         _keyReads += weight;
-        _keys.Add(key, weight);
+        _hotKeys.Add(key, weight);
     }
 
     // Does nothing if the lock is taken, so no request waits here. Two collections in a row do no harm.
@@ -235,23 +247,24 @@ internal sealed class RequestStats : IRequestStats
         long now = _time.GetTimestamp();
         double elapsed = _time.GetElapsedTime(_collectedAt, now).TotalSeconds;
         Volatile.Write(ref _collectedAt, now);
-        _window.Advance(elapsed);
+        _requestWindow.Advance(elapsed);
         _keyWindow.Advance(elapsed);
-        _total = _total.Times(_window.OldCountsFactor);
-        _readLatencies.Decay(_window.OldCountsFactor);
-        _writeLatencies.Decay(_window.OldCountsFactor);
-        _keys.Decay(_keyWindow.OldCountsFactor);
+        _decayedCounts = _decayedCounts.Times(_requestWindow.OldCountsFactor);
+        _readLatencies.Decay(_requestWindow.OldCountsFactor);
+        _writeLatencies.Decay(_requestWindow.OldCountsFactor);
+        _hotKeys.Decay(_keyWindow.OldCountsFactor);
         _keyReads *= _keyWindow.OldCountsFactor;
         foreach (TrackedConnection connection in _connections.Open)
         {
-            Collect(connection.Stats, _window.NewCountsFactor);
+            Collect(connection.Stats, _requestWindow.NewCountsFactor);
         }
 
-        _readSampler.Adapt(_total.Reads / _window.Seconds);
-        _writeSampler.Adapt(_total.Writes / _window.Seconds);
+        _readSampler.Adapt(_decayedCounts.Reads / _requestWindow.Seconds);
+        _writeSampler.Adapt(_decayedCounts.Writes / _requestWindow.Seconds);
     }
 
-    private void Collect(ConnectionStats connection, double weight)
+    // Adds what a connection has counted since its last collection. The factor is 1 if these counts need no decay.
+    private void Collect(ConnectionStats connection, double decayFactor)
     {
         RequestCounts counts = connection.Collect();
         if (counts.Writes > 0)
@@ -260,12 +273,12 @@ internal sealed class RequestStats : IRequestStats
             _writesByToken[token] = _writesByToken.GetValueOrDefault(token) + (long)counts.Writes;
         }
 
-        _total = _total.Plus(counts.Times(weight));
+        _decayedCounts = _decayedCounts.Plus(counts.Times(decayFactor));
     }
 
     private KeyStats[] TopKeys()
     {
-        IEnumerable<FrequentKeys.Item> hottest = _keys
+        IEnumerable<FrequentKeys.Item> hottest = _hotKeys
             .Items.OrderByDescending(static item => item.Reads)
             .Take(ProcessStats.MaxKeys);
         var top = new List<KeyStats>();

@@ -1,18 +1,22 @@
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// Selects a random sample of about <see cref="MaxPerSecond"/> requests. Each one has the same chance, so that a client
-/// that repeats a pattern is sampled correctly. <see cref="Next"/> is thread-safe; callers serialize the rest.
+/// Selects a random sample of about <see cref="MaxPerSecond"/> requests per second. Each one has the same chance, so
+/// that a client that repeats a pattern is sampled correctly. <see cref="Next"/> is thread-safe. Callers of the other
+/// methods must hold a lock.
 /// </summary>
 internal sealed class SampleRate
 {
     /// <summary>With fewer requests per second, all of them are in the sample.</summary>
     public const int MaxPerSecond = 1000;
 
-    private int _samples;
+    private int _samples; // since the last call of Adapt
     private int _interval = 1; // on average, one request in this many is sampled
 
-    /// <summary>Returns the number of requests that the next one represents, or 0 if it is not sampled.</summary>
+    /// <summary>
+    /// Decides whether a request is sampled. Returns its weight, the number of requests that it stands for; or 0 if it
+    /// is not sampled.
+    /// </summary>
     public int Next()
     {
         int interval = Volatile.Read(ref _interval);
@@ -21,7 +25,8 @@ internal sealed class SampleRate
     }
 
     /// <summary>
-    /// Counts a sample. Under a sudden load, this halves the sampling rate before the next adaptation.
+    /// Counts a sample. After each <see cref="MaxPerSecond"/> samples, it halves the sampling rate. So a sudden load is
+    /// limited even before the next call of <see cref="Adapt"/>.
     /// </summary>
     public void OnSample()
     {

@@ -1,8 +1,9 @@
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// Runs socket completions inline instead of on the thread pool. There, a read of a local value takes 25 % more
-/// processor time. Inline code must not block, because it would delay other connections.
+/// Runs socket completions inline, on the thread that polls the sockets, instead of on the thread pool. With the thread
+/// pool, a read of a local value takes 25 % more processor time. Inline code must not block, because it would delay
+/// other connections.
 /// </summary>
 public static class SocketCompletions
 {

@@ -7,17 +7,17 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
 {
     private const int Closed = -1;
 
-    private bool _isKnown;
-    private int _running; // number of requests, or Closed; interlocked
-    private long _idleSince = time.GetTimestamp();
+    private bool _isAuthenticated;
+    private int _runningRequests; // their number, or Closed; interlocked
+    private long _lastEndedAt = time.GetTimestamp();
 
     public ConnectionContext Connection => connection;
 
     /// <summary>The request counters of the connection.</summary>
     public ConnectionStats Stats { get; } = new();
 
-    /// <summary>The timestamp at which the last request ended.</summary>
-    public long LastEndedAt => Volatile.Read(ref _idleSince);
+    /// <summary>The timestamp at which the last request ended; before the first one, that of the opening.</summary>
+    public long LastEndedAt => Volatile.Read(ref _lastEndedAt);
 
     /// <summary>The index in the list of <see cref="ConnectionLimit"/>, or -1. Guarded by its lock.</summary>
     public int Index { get; set; } = -1;
@@ -28,18 +28,23 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     /// <summary>The requests of an HTTP/2 connection; null for HTTP/1.1. Set before the first request.</summary>
     public Http2Requests? Http2 { get; set; }
 
-    /// <summary>The timestamp at which the connection became idle; null if it is busy.</summary>
-    public long? IdleSince => Volatile.Read(ref _running) == 0 ? Volatile.Read(ref _idleSince) : StalledSince;
+    /// <summary>
+    /// The timestamp at which the connection became idle; null if it is busy. A connection with running requests counts
+    /// as idle too if its client has stalled.
+    /// </summary>
+    public long? IdleSince =>
+        Volatile.Read(ref _runningRequests) == 0 ? Volatile.Read(ref _lastEndedAt) : StalledSince;
 
     /// <summary>True if the client has sent a valid token, or needs none.</summary>
     public bool IsAuthenticated
     {
-        get => Volatile.Read(ref _isKnown);
-        set => Volatile.Write(ref _isKnown, value);
+        get => Volatile.Read(ref _isAuthenticated);
+        set => Volatile.Write(ref _isAuthenticated, value);
     }
 
-    // Null if the connection must stay open. A connection without a valid token can always be closed.
-    private long? ClosableSince => IsAuthenticated ? IdleSince : Volatile.Read(ref _idleSince);
+    // The timestamp since which a new connection may replace this one; null if it must stay open. A connection without
+    // a valid token can always be replaced, even if it is busy.
+    private long? ClosableSince => IsAuthenticated ? IdleSince : Volatile.Read(ref _lastEndedAt);
 
     private long? StalledSince => Progress.StalledSince ?? Http2?.StalledSince;
 
@@ -68,11 +73,12 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     /// <summary>Begins a request. Returns false if the connection is being closed.</summary>
     public bool TryBegin()
     {
-        // HTTP/1.1 runs one request at a time, so its first attempt succeeds.
+        // Increments the count by compare-and-swap, unless it is Closed. The first guess is 0, which is always right
+        // for HTTP/1.1, because that runs one request at a time.
         int expected = 0;
         while (true)
         {
-            int running = Interlocked.CompareExchange(ref _running, expected + 1, expected);
+            int running = Interlocked.CompareExchange(ref _runningRequests, expected + 1, expected);
             if (running == Closed)
             {
                 return false;
@@ -90,16 +96,17 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     /// <summary>Ends a request.</summary>
     public void End()
     {
-        Volatile.Write(ref _idleSince, time.GetTimestamp());
-        Interlocked.Decrement(ref _running);
+        Volatile.Write(ref _lastEndedAt, time.GetTimestamp());
+        Interlocked.Decrement(ref _runningRequests);
     }
 
     /// <summary>
-    /// Returns true if the connection may be closed. If it has no request, it accepts none from now on.
+    /// Returns true if the caller may abort the connection: it has no request, no valid token, or a stalled client. If
+    /// it has no request, it accepts none from now on. This method does not close the socket.
     /// </summary>
     public bool TryClose()
     {
-        bool hadNoRequest = Interlocked.CompareExchange(ref _running, Closed, 0) == 0;
+        bool hadNoRequest = Interlocked.CompareExchange(ref _runningRequests, Closed, 0) == 0;
         return hadNoRequest || !IsAuthenticated || StalledSince is not null;
     }
 

@@ -5,7 +5,10 @@ namespace Diststore.Server.Formats;
 /// <summary>Checks texts that become values of headers.</summary>
 internal static class HeaderText
 {
-    /// <summary>Returns whether Kestrel accepts a text as a header value.</summary>
+    /// <summary>
+    /// Returns whether a text has only visible ASCII characters and spaces. Kestrel accepts such a text as a header
+    /// value.
+    /// </summary>
     public static bool IsVisibleAscii(string text) =>
         Ascii.IsValid(text) && !text.AsSpan().ContainsAnyExceptInRange(' ', '~');
 }

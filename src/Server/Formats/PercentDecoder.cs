@@ -79,7 +79,8 @@ internal static class PercentDecoder
             return true;
         }
 
-        // A UTF-16 unit has at most three bytes of UTF-8. Kestrel passes ASCII only, so no surrogate is unpaired.
+        // The text has at most MaxEncodedLength chars, and each becomes at most three bytes of UTF-8. The conversion
+        // loses nothing: Kestrel passes only ASCII, so the text has no unpaired surrogate.
         Span<byte> bytes = stackalloc byte[3 * MaxEncodedLength];
         int encodedLength = Encoding.UTF8.GetBytes(text, bytes);
         int length = DecodeInPlace(bytes[..encodedLength], plusIsSpace);

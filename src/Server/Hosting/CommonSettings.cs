@@ -21,7 +21,7 @@ namespace Diststore.Server.Hosting;
 /// <summary>The sections of settings that nodes and gateways share, and the files that they name.</summary>
 public abstract record CommonSettings
 {
-    /// <summary>The limit of a file with the cluster key, in bytes.</summary>
+    /// <summary>The maximum size of the file with the cluster key, in bytes.</summary>
     internal const int MaxKeyFileBytes = 64 * 1024;
 
 #pragma warning disable CS1591 // The type of a section describes it.
@@ -81,8 +81,8 @@ public abstract record CommonSettings
             : $"https://{new IPEndPoint(Address, Https.Port)}";
 
     /// <summary>
-    /// The address of the Redis ports. Without tokens it is a loopback address, because attackers scan the internet for
-    /// open Redis ports.
+    /// The address of the Redis ports. If no access tokens are set, it is a loopback address, because attackers scan
+    /// the internet for open Redis ports.
     /// </summary>
     public IPAddress RedisAddress => HasTokens || IPAddress.IsLoopback(Address) ? Address : IPAddress.Loopback;
 
@@ -195,7 +195,10 @@ public abstract record CommonSettings
         }
     }
 
-    /// <summary>Returns the problems that annotations cannot find. Each begins with the name of its setting.</summary>
+    /// <summary>
+    /// Returns the problems that the validation attributes of single settings cannot find. Each begins with the name of
+    /// its setting.
+    /// </summary>
     protected virtual IEnumerable<string> Validate()
     {
         if (!IPAddress.TryParse(Node.Address, out IPAddress? address))
@@ -250,7 +253,8 @@ public abstract record CommonSettings
     // A token consists of printable ASCII characters, without spaces.
     private static bool IsToken(string text) => text.Length > 0 && !text.ContainsAnyExceptInRange('!', '~');
 
-    // The error omits the value, because an operator may have given the secret in place of its file.
+    // Returns the path if it exists. The error omits the path, because an operator may have given the secret itself in
+    // place of its file.
     private static string RequireFile(string setting, string path)
     {
         if (!Path.Exists(path))
@@ -275,15 +279,15 @@ public abstract record CommonSettings
         }
 
         string path = RequireFile(Setting, Security.ClusterKeyFile);
-        byte[] content = new byte[MaxKeyFileBytes + 1];
-        string? problem = SmallFile.Read(path, MaxKeyFileBytes, content, out int length, out bool isExposed);
+        byte[] content = new byte[MaxKeyFileBytes + 1]; // the extra byte reveals a file that is too long
+        string? problem = SmallFile.Read(path, MaxKeyFileBytes, content, out int length, out bool hasLoosePermissions);
         if (problem is not null)
         {
             throw new ConfigurationException($"{Setting} names {path}, {problem}.");
         }
 
         Security.ClusterKey = Encoding.UTF8.GetString(content, 0, length).Trim();
-        if (isExposed)
+        if (hasLoosePermissions)
         {
             Warnings.Add(SmallFile.Warning(Setting, path));
         }

@@ -9,8 +9,9 @@ using Microsoft.Extensions.Options;
 namespace Diststore.Server.Hosting;
 
 /// <summary>
-/// The console logger of the process. All hosts share one provider, because each provider has a queue and a thread.
-/// If the output is blocked, that thread outlives its host, so each restart of a node would leak one. Thread-safe.
+/// The console logger of the process. All hosts share one logger provider, because each provider has a queue and a
+/// thread. If the output is blocked, that thread outlives its host. With a provider for each host, each restart of a
+/// node would then leak a thread. Thread-safe.
 /// </summary>
 public sealed partial class ConsoleLog : IDisposable
 {
@@ -21,7 +22,10 @@ public sealed partial class ConsoleLog : IDisposable
     private readonly ServiceProvider _services;
     private readonly ILoggerProvider _provider;
 
-    /// <summary>Starts the logger. Dispose it after all hosts: it then writes its queue, up to a timeout.</summary>
+    /// <summary>
+    /// Starts the logger. Dispose it after all hosts: it then writes the entries that are still queued, up to a
+    /// timeout.
+    /// </summary>
     /// <param name="configuration">The configuration, whose section <c>Logging</c> overrides all defaults.</param>
     /// <param name="level">The default level of Diststore's own categories.</param>
     /// <exception cref="ConfigurationException">A setting of the section is invalid.</exception>
@@ -96,7 +100,7 @@ public sealed partial class ConsoleLog : IDisposable
         {
             console.FormatterName = ConsoleFormatterNames.Simple;
 
-            // Otherwise a blocked output would stop the node.
+            // If the queue is full, new entries are dropped. Otherwise a blocked output would stop the node.
             console.QueueFullMode = ConsoleLoggerQueueFullMode.DropWrite;
         });
         services.Configure<SimpleConsoleFormatterOptions>(static simple =>

@@ -25,7 +25,8 @@ public abstract class DaemonCommand : Command
     protected DaemonCommand(string name, string description)
         : base(name, $"{description}\n\n{SettingsHelp}")
     {
-        // Unmatched tokens are settings. The parser's error would also quote them, and they can be secrets.
+        // Arguments that match no option ("unmatched tokens") are settings, so they are no errors. Besides, the
+        // parser's error would quote them, and they can be secrets.
         TreatUnmatchedTokensAsErrors = false;
         Options.Add(new HelpOption());
         Options.Add(new VersionOption { Action = new VersionAction(name) });
@@ -86,12 +87,12 @@ public abstract class DaemonCommand : Command
 
         CheckSettingArguments(parsed.UnmatchedTokens);
 
-        var shortForms = _shortForms
+        var settingsOfShortForms = _shortForms
             .Where(form => parsed.GetResult(form.Value) is not null)
             .ToDictionary(static form => form.Key, form => parsed.GetValue(form.Value));
         return new ConfigurationBuilder()
             .AddCommandLine([.. parsed.UnmatchedTokens])
-            .AddInMemoryCollection(shortForms)
+            .AddInMemoryCollection(settingsOfShortForms)
             .Build();
     }
 
@@ -118,16 +119,16 @@ public abstract class DaemonCommand : Command
     // Each setting must be "--Section:Name=value" or "--Section:Name value". AddCommandLine would ignore other forms.
     private static void CheckSettingArguments(IEnumerable<string> arguments)
     {
-        var tokens = new Queue<string>(arguments);
-        while (tokens.TryDequeue(out string? token))
+        var remaining = new Queue<string>(arguments);
+        while (remaining.TryDequeue(out string? argument))
         {
-            if (!token.StartsWith("--", StringComparison.Ordinal))
+            if (!argument.StartsWith("--", StringComparison.Ordinal))
             {
                 throw new ConfigurationException("An argument is neither an option nor its value. See --help.");
             }
 
             // The errors quote only the name, because the value can be a secret.
-            string name = token.Split('=', ' ')[0];
+            string name = argument.Split('=', ' ')[0];
             string[] segments = name["--".Length..].Split(':');
             if (segments.Length < 2 || !SettingsSources.IsSection(segments[0]))
             {
@@ -135,13 +136,13 @@ public abstract class DaemonCommand : Command
             }
 
             bool hasValue;
-            if (token == name)
+            if (argument == name)
             {
-                hasValue = tokens.TryDequeue(out _); // the value is the next argument
+                hasValue = remaining.TryDequeue(out _); // the value is the next argument
             }
             else
             {
-                hasValue = token[name.Length] == '=';
+                hasValue = argument[name.Length] == '='; // not a space, as in one quoted "--Section:Name value"
             }
 
             if (!hasValue)

@@ -2,7 +2,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Hosting;
 
-/// <summary>The default levels of the log. A filter applies to each category that begins with its name.</summary>
+/// <summary>
+/// The default levels of the log. A filter applies to each category that begins with its name. The comment above a
+/// filter says what that category would log without the filter.
+/// </summary>
 internal static class LogLevels
 {
     public static ILoggingBuilder AddDefaultLevels(this ILoggingBuilder logging, LogLevel ownLevel) =>

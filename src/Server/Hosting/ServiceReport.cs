@@ -28,8 +28,8 @@ public readonly record struct ServiceState(bool IsReady, string Status)
 }
 
 /// <summary>
-/// Reports readiness, status, progress and shutdown to the service manager, if there is one. <c>UseSystemd</c> would
-/// report readiness as soon as a host has started, and has no watchdog.
+/// Reports readiness, status, progress and shutdown to the service manager (systemd), if there is one. .NET's
+/// <c>UseSystemd</c> is not used, because it would report readiness as soon as a host has started, and has no watchdog.
 /// </summary>
 public sealed class ServiceReport(
     ISystemdNotifier notifier,
@@ -41,8 +41,9 @@ public sealed class ServiceReport(
     private static readonly TimeSpan ShortPeriod = TimeSpan.FromMilliseconds(100); // before readiness, and for retries
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
 
-    // A starting process may wait long for other nodes. This keeps the manager from ending it.
-    private static readonly string ExtendTimeout =
+    // A starting process may wait long for other nodes. Each such message extends the manager's timeout for the start,
+    // so that the manager does not end the process.
+    private static readonly string ExtendTimeoutMessage =
         "EXTEND_TIMEOUT_USEC=" + TimeSpan.FromSeconds(30).TotalMicroseconds.ToString(CultureInfo.InvariantCulture);
 
     /// <summary>Reports until the shutdown begins. Call this once the process accepts requests.</summary>
@@ -113,7 +114,7 @@ public sealed class ServiceReport(
             }
             else if (status != reportedStatus || time.GetElapsedTime(reportedAt) >= Period)
             {
-                bool isSent = TryNotify($"{ExtendTimeout}\n{status}");
+                bool isSent = TryNotify($"{ExtendTimeoutMessage}\n{status}");
                 reportedStatus = isSent ? status : null;
                 reportedAt = time.GetTimestamp();
             }
@@ -130,7 +131,8 @@ public sealed class ServiceReport(
         {
             while (await isAlive().WaitAsync(stop))
             {
-                // Retry a failed notification soon. After another full period, the watchdog would already have expired.
+                // A failed notification is repeated soon. The period is half of the watchdog's timeout, so after
+                // another full period the watchdog would already have expired.
                 bool isSent = TryNotify("WATCHDOG=1");
                 TimeSpan retryDelay = period < ShortPeriod ? period : ShortPeriod;
                 await Task.Delay(isSent ? period : retryDelay, time, stop);

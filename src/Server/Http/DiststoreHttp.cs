@@ -61,7 +61,8 @@ public static class DiststoreHttp
             sockets.Backlog = AcceptQueueLength;
             sockets.CreateBoundListenSocket = ClientSockets.CreateListenSocket;
 
-            // Saves a switch of threads for each request and response. It is unsafe only for code that blocks.
+            // Saves a switch of threads for each request and response. It is unsafe only for code that blocks, and the
+            // code of this API never blocks.
             sockets.UnsafePreferInlineScheduling = true;
         });
         services.TryAddSingleton(TimeProvider.System);
@@ -88,7 +89,8 @@ public static class DiststoreHttp
         services.AddSingleton(new TokenAuthenticator(options.Tokens, options.TokensFile));
         if (options.HasTokens)
         {
-            // AddAuthentication would add data protection, which writes keys into the home directory.
+            // This uses AddAuthenticationCore. AddAuthentication would also add ASP.NET's data protection, which writes
+            // encryption keys into the home directory.
             services.AddTransient<TokenAuthenticationHandler>();
             services.AddAuthenticationCore(static schemes =>
                 schemes.AddScheme<TokenAuthenticationHandler>(TokenPrincipal.Scheme, displayName: null)
@@ -97,7 +99,9 @@ public static class DiststoreHttp
         }
         else
         {
-            // Every request is allowed. The middleware for authorization would only make a hit about a third slower.
+            // Every request is allowed, so the host leaves out the middleware for authorization, which would make a
+            // hit about a third slower. The routes still name their roles, so ASP.NET must not insist on that
+            // middleware.
             services.Configure<RouteOptions>(static routes => routes.SuppressCheckForUnhandledSecurityMetadata = true);
         }
 
@@ -105,7 +109,7 @@ public static class DiststoreHttp
             logging
                 // At any other level this category creates an unused activity and a log scope for each request.
                 .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None)
-                // It would log each probe of a node that is not ready. The node logs the reason once.
+                // This category would log each health probe while the node is not ready. The node logs the reason once.
                 .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None)
         );
         services.AddTelemetry(static provider => Options(provider).Name);
@@ -132,8 +136,8 @@ public static class DiststoreHttp
             listen.Protocols = HttpProtocols.Http1;
             listen.UseLimits();
 
-            // TLS comes after the limits. So a connection counts during its handshake, and the slow handshake runs on
-            // the HTTP scheduler.
+            // TLS comes after UseLimits, which counts the connection and moves it to the HttpScheduler. So a connection
+            // counts during its handshake already, and the slow handshake does not occupy the thread pool.
             if (certificates is not null)
             {
                 UseTls(listen, certificates);
@@ -165,7 +169,7 @@ public static class DiststoreHttp
         app.UseMiddleware<AuditMiddleware>();
         app.UseMiddleware<ErrorMiddleware>();
         app.UseMiddleware<RequestCheckMiddleware>();
-        UseTokens(app);
+        UseAuthorizationIfTokensAreSet(app);
         app.UseMiddleware<AccessMiddleware>();
         app.UseMiddleware<MemoryWaitMiddleware>();
         Routes.Map(app);
@@ -184,7 +188,7 @@ public static class DiststoreHttp
         app.Use(RestoreRawPath);
         app.UseRouting();
         app.UseMiddleware<RequestCheckMiddleware>();
-        UseTokens(app);
+        UseAuthorizationIfTokensAreSet(app);
         app.MapHealthChecks("/health/live", HealthRoutes.Liveness)
             .WithMetadata(new HttpMethodMetadata(Routes.GetOrHead))
             .AllowAnonymous();
@@ -211,15 +215,16 @@ public static class DiststoreHttp
         services.GetRequiredService<FileWatcher>().Add(certificates);
         certificates.Observe(services.GetRequiredService<IMeterFactory>(), options.Name);
 
-        // With this limit, HTTP/2 allows no more concurrent requests than HTTP/1.1, which has one for each connection.
-        int maxHttp2 = Math.Max(1, options.MaxConnections / Http2Requests.MaxConcurrentRequests);
+        // HTTP/1.1 allows one request per connection, so MaxConnections requests at a time. An HTTP/2 connection
+        // carries many requests. So only as many connections may use HTTP/2 as together carry that same number.
+        int maxHttp2Connections = Math.Max(1, options.MaxConnections / Http2Requests.MaxConcurrentRequests);
         var refusals = services.GetRequiredService<TlsRefusals>();
         var scheduler = services.GetRequiredService<HttpScheduler>();
-        var https = new HttpsConnections(certificates, maxHttp2, scheduler, Time(services), refusals);
+        var https = new HttpsConnections(certificates, maxHttp2Connections, scheduler, Time(services), refusals);
         https.AddTo(listen, options.TlsHandshakeTimeout);
     }
 
-    private static void UseTokens(WebApplication app)
+    private static void UseAuthorizationIfTokensAreSet(WebApplication app)
     {
         if (Options(app.Services).HasTokens)
         {
@@ -228,7 +233,8 @@ public static class DiststoreHttp
         }
     }
 
-    // Kestrel decodes the path and removes "..". Routing could then send the request for a key to another route.
+    // Gives routing the path as the client sent it. Kestrel decodes the path and resolves "..", so a request for the
+    // key "../cluster" would otherwise reach another route.
     private static Task RestoreRawPath(HttpContext context, RequestDelegate next)
     {
         ReadOnlySpan<char> raw = RequestTarget.Of(context).Path;
@@ -244,11 +250,11 @@ public static class DiststoreHttp
 
     private static TimeProvider Time(IServiceProvider services) => services.GetRequiredService<TimeProvider>();
 
-    private static void SetLimits(KestrelServerOptions kestrel, ServerOptions http)
+    private static void SetLimits(KestrelServerOptions kestrel, ServerOptions options)
     {
         kestrel.AddServerHeader = false;
-        kestrel.Limits.MaxRequestBodySize = Math.Max(http.MaxFormBytes, JsonBody.MaxBytes);
-        // A percent-encoded key can have 3,072 characters, and a listing can have two keys.
+        kestrel.Limits.MaxRequestBodySize = Math.Max(options.MaxFormBytes, JsonBody.MaxBytes);
+        // A percent-encoded key can have 3,072 characters, and the query of a listing can have two: prefix and after.
         kestrel.Limits.MaxRequestLineSize = 8 * 1024;
         kestrel.Limits.MaxRequestHeadersTotalSize = 16 * 1024;
         kestrel.Limits.MaxRequestBufferSize = RequestBufferBytes;

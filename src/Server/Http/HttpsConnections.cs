@@ -10,12 +10,13 @@ using Microsoft.AspNetCore.Server.Kestrel.Https;
 namespace Diststore.Server.Http;
 
 /// <summary>
-/// Begins TLS on HTTP connections. Offers HTTP/2 while fewer than <paramref name="maxHttp2"/> connections use it, and
-/// only HTTP/1.1 to further clients.
+/// Begins TLS on HTTP connections. At most <paramref name="maxHttp2Connections"/> connections may use HTTP/2; further
+/// clients are offered only HTTP/1.1. A connection takes one of these <i>slots</i> before its handshake. It releases
+/// the slot when the client chooses HTTP/1.1, or else when the connection ends.
 /// </summary>
 internal sealed class HttpsConnections(
     CertificateFiles certificates,
-    int maxHttp2,
+    int maxHttp2Connections,
     HttpScheduler scheduler,
     TimeProvider time,
     TlsRefusals refusals
@@ -35,6 +36,8 @@ internal sealed class HttpsConnections(
                 OnConnection = context => ValueTask.FromResult(OptionsFor(context.Connection)),
             }
         );
+
+        // Ends each TLS session with the alert close_notify.
         listen.UseCloseNotify();
         listen.Use(next => connection => ServeAfterHandshakeAsync(connection, next));
     }
@@ -81,7 +84,7 @@ internal sealed class HttpsConnections(
     private bool TryTakeHttp2Slot(ConnectionContext connection)
     {
         connection.Features.Set(new Http2Slot());
-        if (Interlocked.Increment(ref _usedHttp2Slots) <= maxHttp2)
+        if (Interlocked.Increment(ref _usedHttp2Slots) <= maxHttp2Connections)
         {
             return true;
         }

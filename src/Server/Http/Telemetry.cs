@@ -25,13 +25,13 @@ public static class Telemetry
     private const string SamplerVariable = "OTEL_TRACES_SAMPLER";
     private const string RequestActivityName = "Microsoft.AspNetCore.Hosting.HttpRequestIn";
 
-    /// <summary>True if a receiver of traces is configured.</summary>
+    /// <summary>True if an OTLP receiver for metrics, traces and logs is configured.</summary>
     public static bool IsExported => !string.IsNullOrEmpty(Environment.GetEnvironmentVariable(EndpointVariable));
 
     /// <summary>Adds the metrics and the exporters.</summary>
     /// <param name="services">The services of the host.</param>
-    /// <param name="process">Returns the name of the node or gateway.</param>
-    internal static void AddTelemetry(this IServiceCollection services, Func<IServiceProvider, string> process)
+    /// <param name="processName">Returns the name of the node or gateway.</param>
+    internal static void AddTelemetry(this IServiceCollection services, Func<IServiceProvider, string> processName)
     {
         OpenTelemetryBuilder telemetry = services
             .AddOpenTelemetry()
@@ -45,13 +45,13 @@ public static class Telemetry
         }
 
         services.ConfigureOpenTelemetryTracerProvider(
-            (provider, traces) => traces.ConfigureResource(resource => Describe(resource, process(provider)))
+            (provider, traces) => traces.ConfigureResource(resource => Describe(resource, processName(provider)))
         );
         services.ConfigureOpenTelemetryMeterProvider(
-            (provider, metrics) => metrics.ConfigureResource(resource => Describe(resource, process(provider)))
+            (provider, metrics) => metrics.ConfigureResource(resource => Describe(resource, processName(provider)))
         );
         services.ConfigureOpenTelemetryLoggerProvider(
-            (provider, logs) => logs.ConfigureResource(resource => Describe(resource, process(provider)))
+            (provider, logs) => logs.ConfigureResource(resource => Describe(resource, processName(provider)))
         );
         services.Configure<OpenTelemetryLoggerOptions>(static logs => logs.IncludeFormattedMessage = true);
         telemetry
@@ -72,8 +72,8 @@ public static class Telemetry
     /// Exports the logs of a logger factory that does not belong to the host, if a receiver is configured.
     /// </summary>
     /// <param name="logging">The logging of the factory.</param>
-    /// <param name="process">The name of the node or gateway.</param>
-    public static ILoggingBuilder AddExporter(this ILoggingBuilder logging, string process)
+    /// <param name="processName">The name of the node or gateway.</param>
+    public static ILoggingBuilder AddExporter(this ILoggingBuilder logging, string processName)
     {
         if (!IsExported)
         {
@@ -83,17 +83,18 @@ public static class Telemetry
         return logging.AddOpenTelemetry(logs =>
         {
             var resource = ResourceBuilder.CreateDefault();
-            Describe(resource, process);
+            Describe(resource, processName);
             logs.SetResourceBuilder(resource).AddOtlpExporter();
             logs.IncludeFormattedMessage = true;
         });
     }
 
-    // OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES come last, so that they override these names.
-    internal static ResourceBuilder Describe(ResourceBuilder resource, string process) =>
-        resource.AddService("diststore", serviceInstanceId: process).AddEnvironmentVariableDetector();
+    // Names the service and the process in exported data. The environment variables OTEL_SERVICE_NAME and
+    // OTEL_RESOURCE_ATTRIBUTES are read last, so that they override these names.
+    internal static ResourceBuilder Describe(ResourceBuilder resource, string processName) =>
+        resource.AddService("diststore", serviceInstanceId: processName).AddEnvironmentVariableDetector();
 
-    // Probes and scrapes would use up the samples.
+    // Health probes and scrapes of the metrics are not traced. Otherwise they would use up MaxTracesPerSecond.
     private static bool IsTraced(HttpContext context) =>
         !context.Request.Path.StartsWithSegments("/health", StringComparison.Ordinal)
         && context.Request.Path != "/metrics";

@@ -1,14 +1,15 @@
 namespace Diststore.Server.Limits;
 
 /// <summary>
-/// Memory that a request or a stream has reserved in the <see cref="MemoryLimiter"/>. Disposing releases all of it.
-/// Not thread-safe.
+/// Memory that a request or a stream has reserved in the <see cref="MemoryLimiter"/>. Disposing releases all of it. A
+/// lease also measures how fast its client sends or reads, in <i>windows</i> of time, so that the limiter can
+/// disconnect a slow client when memory is scarce. Not thread-safe.
 /// </summary>
 internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long openedAt) : IDisposable
 {
     private CancellationTokenSource? _tooSlow;
     private bool _isDisposed;
-    private long _transferred; // bytes; the holder writes, the limiter reads
+    private long _transferredBytes; // written by the user of the lease, read by the limiter's timer
     private long _windowStart = openedAt; // guarded by the limiter's lock
     private long _transferredBeforeWindow; // guarded by the limiter's lock
 
@@ -21,15 +22,19 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     /// <summary>True if the limiter has cancelled the transfer, because the client was too slow.</summary>
     public bool HasEnded => _tooSlow?.IsCancellationRequested == true;
 
-    /// <summary>Reserves more bytes. Returns false if they do not fit.</summary>
+    /// <summary>Adds <paramref name="bytes"/> to the reservation. Returns false if they do not fit.</summary>
     public bool TryAcquire(long bytes) => memory.TryAcquire(this, bytes);
 
-    /// <summary>Increases the reservation to a number of bytes. Returns false if they do not fit.</summary>
-    public bool TryHold(long bytes) => bytes <= HeldBytes || memory.TryAcquire(this, bytes - HeldBytes);
+    /// <summary>
+    /// Raises the reservation to a total of <paramref name="totalBytes"/>, unless it has that much already. Returns
+    /// false if the additional bytes do not fit.
+    /// </summary>
+    public bool TryHold(long totalBytes) => totalBytes <= HeldBytes || memory.TryAcquire(this, totalBytes - HeldBytes);
 
     /// <summary>
-    /// Waits in a queue until the bytes fit, then reserves them. Returns false after <paramref name="timeout"/>, and at
-    /// once if the bytes exceed the limit for their purpose.
+    /// Waits in a queue until the bytes fit, then reserves them. Returns false after <paramref name="timeout"/>.
+    /// Returns false at once if the queue is full, or if the bytes exceed the share of the limit for this lease's
+    /// <see cref="Use"/>.
     /// </summary>
     /// <exception cref="InvalidOperationException">The lease already holds memory. Waiting could deadlock.</exception>
     /// <exception cref="OperationCanceledException">The wait was cancelled.</exception>
@@ -51,14 +56,16 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     public void Release(long bytes) => memory.Release(this, bytes, endsLease: false);
 
     /// <summary>
-    /// Requires a minimum transfer rate until <see cref="StopEnforcingRate"/>. The returned token is cancelled if the
-    /// client is too slow. The holder reports transferred bytes with <see cref="ReportProgress"/>.
+    /// Requires a minimum transfer rate until <see cref="StopEnforcingRate"/>. The returned cancellation token is
+    /// cancelled if the client is too slow while memory is scarce. The caller reports transferred bytes with
+    /// <see cref="ReportProgress"/>. Further calls only return the same token.
     /// </summary>
     public CancellationToken EnforceMinimumRate()
     {
         if (_tooSlow is null)
         {
-            // Not disposed, because the limiter can cancel it after the lease has ended. It has no timer.
+            // This source is never disposed of, because the limiter can cancel it after the lease has ended. That leaks
+            // nothing, because it has no timer.
             _tooSlow = new CancellationTokenSource();
             memory.SetRateEnforced(this, isEnforced: true);
         }
@@ -67,7 +74,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     }
 
     /// <summary>Reports received or sent bytes.</summary>
-    public void ReportProgress(long bytes) => Volatile.Write(ref _transferred, _transferred + bytes);
+    public void ReportProgress(long bytes) => Volatile.Write(ref _transferredBytes, _transferredBytes + bytes);
 
     /// <summary>Ends <see cref="EnforceMinimumRate"/>.</summary>
     public void StopEnforcingRate()
@@ -103,7 +110,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     internal void BeginWindow(long now)
     {
         _windowStart = now;
-        _transferredBeforeWindow = Volatile.Read(ref _transferred);
+        _transferredBeforeWindow = Volatile.Read(ref _transferredBytes);
     }
 
     /// <summary>
@@ -118,7 +125,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
             return false;
         }
 
-        long transferred = Volatile.Read(ref _transferred);
+        long transferred = Volatile.Read(ref _transferredBytes);
         double requiredBytes = window.TotalSeconds * MemoryLimiter.MinBytesPerSecond;
         if (transferred - _transferredBeforeWindow < requiredBytes)
         {

@@ -8,10 +8,10 @@ internal enum MemoryUse
     /// <summary>A request's body of up to <see cref="MemoryLimiter.SmallBodyBytes"/>.</summary>
     SmallBody = 0,
 
-    /// <summary>A longer body.</summary>
+    /// <summary>A request's body that is longer than <see cref="MemoryLimiter.SmallBodyBytes"/>.</summary>
     LargeBody = 1,
 
-    /// <summary>A response, or a page that is being created.</summary>
+    /// <summary>A response, or a page of a listing that is being created for one.</summary>
     Response = 2,
 }
 
@@ -25,14 +25,15 @@ internal enum MemoryUse
 /// <item>If nothing is reserved, any size fits. So a value that exceeds its share can pass alone.</item>
 /// <item>A lease that holds memory never waits for more, so there are no deadlocks. A request that gets no memory fails
 /// with <c>ApiProblem.Busy</c>. Only reads (<c>MemoryWait</c>) and streams that hold no memory can wait.</item>
-/// <item>Memory is scarce if more than half is reserved, and for <see cref="ScarcityPeriod"/> after a rejection. Then
-/// clients slower than <see cref="MinBytesPerSecond"/> are disconnected after <see cref="GracePeriod"/>.</item>
+/// <item>Memory is scarce if more than half is reserved, and for <see cref="ScarcityPeriod"/> after a reservation
+/// did not fit. Then a client is disconnected if it was slower than <see cref="MinBytesPerSecond"/> during
+/// <see cref="GracePeriod"/>.</item>
 /// </list>
 /// Health checks, metrics and cluster routes reserve nothing, so they always respond. Thread-safe.
 /// </summary>
 internal sealed class MemoryLimiter : IDisposable
 {
-    /// <summary>The step for reservations of unknown size, in bytes.</summary>
+    /// <summary>The amount by which a reservation grows if its final size is unknown, in bytes.</summary>
     public const int StepBytes = 64 * 1024;
 
     /// <summary>The maximum length of a small body, in bytes.</summary>
@@ -44,20 +45,22 @@ internal sealed class MemoryLimiter : IDisposable
     /// <summary>The maximum number of leases that wait for memory.</summary>
     public const int MaxWaiting = 100_000;
 
-    /// <summary>The period over which the transfer rate is measured.</summary>
+    /// <summary>
+    /// The minimum time over which a client's transfer rate is measured. So no client is found too slow earlier.
+    /// </summary>
     public static readonly TimeSpan GracePeriod = TimeSpan.FromSeconds(10);
 
-    /// <summary>The time after a rejection during which memory counts as scarce.</summary>
+    /// <summary>The time for which memory counts as scarce after a reservation did not fit.</summary>
     public static readonly TimeSpan ScarcityPeriod = TimeSpan.FromSeconds(5);
 
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
-    private readonly long[] _reserved = new long[3]; // bytes by MemoryUse; guarded by _lock
-    private readonly HashSet<MemoryLease> _rateEnforced = []; // guarded by _lock
+    private readonly long[] _reservedByUse = new long[3]; // bytes, indexed by MemoryUse; guarded by _lock
+    private readonly HashSet<MemoryLease> _leasesWithMinimumRate = []; // guarded by _lock
     private readonly LinkedList<Waiter> _waiting = new(); // FIFO; guarded by _lock
     private readonly ITimer _timer;
-    private long? _rejectedAt; // timestamp of the last rejection; guarded by _lock
+    private long? _rejectedAt; // timestamp at which a reservation last did not fit; guarded by _lock
     private bool _isTimerRunning; // guarded by _lock
 
     public MemoryLimiter(long maxBytes, TimeProvider time)
@@ -65,7 +68,7 @@ internal sealed class MemoryLimiter : IDisposable
         MaxBytes = maxBytes;
         Time = time;
         _timer = time.CreateTimer(
-            static limiter => ((MemoryLimiter)limiter!).DisconnectSlow(),
+            static limiter => ((MemoryLimiter)limiter!).DisconnectSlowClients(),
             this,
             Timeout.InfiniteTimeSpan,
             Timeout.InfiniteTimeSpan
@@ -85,12 +88,13 @@ internal sealed class MemoryLimiter : IDisposable
         {
             lock (_lock)
             {
-                return Total;
+                return TotalReserved;
             }
         }
     }
 
-    private long Total => Reserved(MemoryUse.SmallBody) + Reserved(MemoryUse.LargeBody) + Reserved(MemoryUse.Response);
+    private long TotalReserved =>
+        Reserved(MemoryUse.SmallBody) + Reserved(MemoryUse.LargeBody) + Reserved(MemoryUse.Response);
 
     private long HalfOfLimit => MaxBytes / 2;
 
@@ -151,7 +155,8 @@ internal sealed class MemoryLimiter : IDisposable
     }
 
     /// <summary>
-    /// Releases some bytes. If <paramref name="endsLease"/> is true, releases all bytes of the lease.
+    /// Releases <paramref name="bytes"/>, and gives the memory to waiting leases. If <paramref name="endsLease"/> is
+    /// true, releases all bytes of the lease instead.
     /// </summary>
     internal void Release(MemoryLease lease, long bytes, bool endsLease)
     {
@@ -161,12 +166,12 @@ internal sealed class MemoryLimiter : IDisposable
             if (endsLease)
             {
                 bytes = lease.HeldBytes;
-                _rateEnforced.Remove(lease);
+                _leasesWithMinimumRate.Remove(lease);
             }
 
             Debug.Assert(bytes <= lease.HeldBytes, "A lease releases more than it holds.");
             lease.HeldBytes -= bytes;
-            _reserved[(int)lease.Use] -= bytes;
+            _reservedByUse[(int)lease.Use] -= bytes;
 
             while (_waiting.First?.Value is { } first && TryReserve(first.Lease, first.Bytes))
             {
@@ -184,15 +189,15 @@ internal sealed class MemoryLimiter : IDisposable
     {
         lock (_lock)
         {
-            // The window starts now, because the client did not cause earlier delays.
+            // The measurement of the rate starts now, because the client did not cause earlier delays.
             lease.BeginWindow(Time.GetTimestamp());
             if (!isEnforced)
             {
-                _rateEnforced.Remove(lease);
+                _leasesWithMinimumRate.Remove(lease);
                 return;
             }
 
-            _rateEnforced.Add(lease);
+            _leasesWithMinimumRate.Add(lease);
             if (!_isTimerRunning)
             {
                 StartTimer();
@@ -214,7 +219,8 @@ internal sealed class MemoryLimiter : IDisposable
                 _waiting.Remove(waiter);
             }
 
-            // Memory that was reserved just now is released with the lease.
+            // Release may have reserved the memory for this waiter just before the cancellation. That memory is not
+            // lost: the caller disposes of the lease.
             throw;
         }
     }
@@ -224,10 +230,11 @@ internal sealed class MemoryLimiter : IDisposable
         // A body of unknown length counts as small until it is too long.
         bool becomesLarge = lease.Use == MemoryUse.SmallBody && lease.HeldBytes + bytes > SmallBodyBytes;
         MemoryUse use = becomesLarge ? MemoryUse.LargeBody : lease.Use;
-        bool isAlone = Total == 0;
+        bool isAlone = TotalReserved == 0;
 
-        // Take the lease out of the totals and check it as a whole, because its use may change.
-        _reserved[(int)lease.Use] -= lease.HeldBytes;
+        // Take the lease's bytes out of the totals, check its old and new bytes together, and put them back below. If
+        // the body becomes large, its old bytes move to the share of large bodies too.
+        _reservedByUse[(int)lease.Use] -= lease.HeldBytes;
         bool fits = isAlone || Fits(use, lease.HeldBytes + bytes);
         if (fits)
         {
@@ -235,15 +242,15 @@ internal sealed class MemoryLimiter : IDisposable
             lease.HeldBytes += bytes;
         }
 
-        _reserved[(int)lease.Use] += lease.HeldBytes;
+        _reservedByUse[(int)lease.Use] += lease.HeldBytes;
         return fits;
     }
 
-    private long Reserved(MemoryUse use) => _reserved[(int)use];
+    private long Reserved(MemoryUse use) => _reservedByUse[(int)use];
 
     private bool Fits(MemoryUse use, long bytes)
     {
-        if (Total + bytes > MaxBytes)
+        if (TotalReserved + bytes > MaxBytes)
         {
             return false;
         }
@@ -270,7 +277,7 @@ internal sealed class MemoryLimiter : IDisposable
 
     private bool IsScarce()
     {
-        if (Total > HalfOfLimit)
+        if (TotalReserved > HalfOfLimit)
         {
             return true;
         }
@@ -284,7 +291,7 @@ internal sealed class MemoryLimiter : IDisposable
         _timer.Change(CheckInterval, Timeout.InfiniteTimeSpan);
     }
 
-    private void DisconnectSlow()
+    private void DisconnectSlowClients()
     {
         List<MemoryLease>? slow = null;
         lock (_lock)
@@ -293,7 +300,7 @@ internal sealed class MemoryLimiter : IDisposable
             {
                 long now = Time.GetTimestamp();
                 slow = [];
-                foreach (MemoryLease lease in _rateEnforced)
+                foreach (MemoryLease lease in _leasesWithMinimumRate)
                 {
                     if (lease.IsSlow(Time, now))
                     {
@@ -301,11 +308,11 @@ internal sealed class MemoryLimiter : IDisposable
                     }
                 }
 
-                _rateEnforced.ExceptWith(slow);
+                _leasesWithMinimumRate.ExceptWith(slow);
             }
 
             _isTimerRunning = false;
-            if (_rateEnforced.Count > 0)
+            if (_leasesWithMinimumRate.Count > 0)
             {
                 StartTimer();
             }

@@ -3,7 +3,8 @@ using System.Net;
 namespace Diststore.Server.Limits;
 
 /// <summary>
-/// Limits a log to one refusal per period for each address, and counts the refusals that are not logged. Thread-safe.
+/// Limits how often a caller logs refused requests or connections: once per period for each client address. Counts the
+/// refusals that are not logged, which are called <i>suppressed</i>. Thread-safe.
 /// </summary>
 internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
 {
@@ -26,7 +27,7 @@ internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
         {
             if (_addresses.Count >= MaxAddresses && !_addresses.ContainsKey(address))
             {
-                RemoveOld();
+                RemoveAddressesPastPeriod();
                 if (_addresses.Count >= MaxAddresses)
                 {
                     address = OverflowAddress;
@@ -35,7 +36,7 @@ internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
 
             bool isKnown = _addresses.TryGetValue(address, out AddressState state);
             suppressed = state.Suppressed;
-            if (isKnown && time.GetElapsedTime(state.AdmittedAt) < period)
+            if (isKnown && time.GetElapsedTime(state.LoggedAt) < period)
             {
                 _addresses[address] = state with { Suppressed = state.Suppressed + 1 };
                 return false;
@@ -51,6 +52,7 @@ internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
     {
         lock (_lock)
         {
+            // If the address has no state of its own, its refusals were counted under the overflow address.
             if (!_addresses.ContainsKey(address))
             {
                 address = OverflowAddress;
@@ -66,16 +68,16 @@ internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
         }
     }
 
-    private void RemoveOld()
+    private void RemoveAddressesPastPeriod()
     {
         foreach ((IPAddress address, AddressState state) in _addresses)
         {
-            if (time.GetElapsedTime(state.AdmittedAt) >= period)
+            if (time.GetElapsedTime(state.LoggedAt) >= period)
             {
                 _addresses.Remove(address);
             }
         }
     }
 
-    private readonly record struct AddressState(long AdmittedAt, int Suppressed);
+    private readonly record struct AddressState(long LoggedAt, int Suppressed);
 }

@@ -10,11 +10,14 @@ namespace Diststore.Server.Redis;
 /// </summary>
 internal sealed partial class DisconnectLog(TimeProvider time, ILogger<DisconnectLog> logger)
 {
-    private static readonly TimeSpan Period = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan LogPeriod = TimeSpan.FromMinutes(1);
 
-    private readonly RefusalLimit _setupLines = new(time, Period);
-    private readonly RefusalLimit _pipelineLines = new(time, Period);
+    // Each limit admits one line of the log in each period. It is for all clients together, so it gets IPAddress.None
+    // instead of the client's address.
+    private readonly RefusalLimit _setupLines = new(time, LogPeriod);
+    private readonly RefusalLimit _pipelineLines = new(time, LogPeriod);
 
+    /// <summary>Logs that a setup command, such as SUBSCRIBE, CLIENT TRACKING or SCRIPT LOAD, has failed.</summary>
     public void OnSetupFailed(string client, string error)
     {
         if (_setupLines.TryAdmit(IPAddress.None, out _))
@@ -23,6 +26,7 @@ internal sealed partial class DisconnectLog(TimeProvider time, ILogger<Disconnec
         }
     }
 
+    /// <summary>Logs that a client has sent more commands than fit into memory, without reading its replies.</summary>
     public void OnPipelineTooLong(string client)
     {
         if (_pipelineLines.TryAdmit(IPAddress.None, out _))

@@ -17,16 +17,18 @@ namespace Diststore.Server.Redis;
 /// <summary>
 /// Serves one connection: reads commands, lets its <see cref="Session"/> execute them, and sends the replies. While the
 /// client does not read, up to 1 MiB of replies is buffered. Then its commands are buffered within the memory limit,
-/// because some clients send a whole pipeline before they read. Not thread-safe.
+/// because some clients send all their commands (a pipeline) before they read. To "hold" bytes means to reserve them at
+/// the <see cref="MemoryLimiter"/>. Not thread-safe.
 /// </summary>
 internal sealed class RedisConnection : IClient, IAsyncDisposable
 {
-    // Commands and replies may each have this many bytes without a reservation. That is about the size of the
-    // transport's buffers.
-    private const int FreeBytes = 32 * 1024;
+    // Commands and replies may each use this many bytes beyond their reservation at the MemoryLimiter. That is about
+    // the size of the transport's buffers.
+    private const int ReservationExemptBytes = 32 * 1024;
 
-    // The limit for the waiting commands of one client, even if memory is left. Their size must fit into an int.
-    private const int MaxCommandBytes = 1 << 30;
+    // The limit for the backlog of one client, even if memory is left. The backlog is all its commands that wait in the
+    // session. Their total size must fit into an int.
+    private const int MaxBacklogBytes = 1 << 30;
 
     /// <summary>
     /// If the client reads no replies for this time, the connection begins to buffer its commands. Until then, TCP
@@ -51,18 +53,21 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private readonly Session _session;
     private MemoryLease? _commandMemory;
     private MemoryLease? _replyMemory;
-    private Task _sending = Task.CompletedTask;
-    private ITimer? _closeTimer;
-    private TokenPrincipal? _principal;
-    private CancellationTokenRegistration _onRevoked;
-    private bool _isExecuting;
-    private bool _hasInputEnded;
-    private bool _isBusy; // a subscriber stays busy between commands, so that no new connection replaces it
+    private Task _sending = Task.CompletedTask; // writes earlier replies to the socket in the background
+    private ITimer? _closeTimer; // aborts the connection after CloseTimeout
+    private TokenPrincipal? _principal; // the owner of the client's access token; null without a token
+    private CancellationTokenRegistration _onRevoked; // aborts the connection if the access token is revoked
+    private bool _isMinimumRateSuspended; // true while the session executes commands
+    private bool _hasInputEnded; // true if the client sends no more, or the host is stopping
+
+    // True if the request that _tracked.TryBegin has begun stays open between commands. That is so for a client that
+    // subscribes or tracks keys. Otherwise it would count as idle, and a new connection could replace it.
+    private bool _keepsRequestOpen;
     private bool _isSubscriber; // true while ConnectionLimit counts it as a subscriber
-    private long _receivedAt; // timestamp
+    private long _receivedAt; // the timestamp of the last input, from which the latency of commands is measured
     private long? _endingSince; // timestamp; set when the client has gone or the host is stopping
-    private long _sentPieces; // interlocked
-    private volatile bool _hasOutputEnded;
+    private long _sentPieceCount; // rises with each piece of the replies that the socket accepts; interlocked
+    private volatile bool _hasOutputEnded; // true if a write to the socket has found that the client has gone
 
     public RedisConnection(ConnectionContext connection, RedisServices services, bool readsCopies)
     {
@@ -91,7 +96,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private bool MayHaveOutput => _session.Replies.Length > 0 || _session.Mailbox is not null;
 
     /// <summary>
-    /// Serves the client until it has gone, or the host onStopping. Commands that have arrived get some more time.
+    /// Serves the client until it has gone, or the host stops. Commands that have already arrived still run, for about
+    /// <see cref="Backend.MaxWait"/>.
     /// </summary>
     public async Task RunAsync()
     {
@@ -105,7 +111,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             {
                 ValueTask<ReadResult> read = Input.ReadAsync();
                 bool sendsMeanwhile = !read.IsCompleted && MayHaveOutput;
-                ValueTask<ReadResult> received = sendsMeanwhile ? SendWhileReadingAsync(read.AsTask()) : read;
+                ValueTask<ReadResult> received = sendsMeanwhile ? SendOutputUntilInputAsync(read.AsTask()) : read;
                 Receive(await received);
                 if (_session.HasCommands)
                 {
@@ -113,10 +119,10 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 }
             }
 
-            // Sends the last replies, after those that are already being sent.
-            await ReadWhileSendingAsync();
+            // Waits for the replies that are already being sent, begins to send the last ones, and waits for those.
+            await WaitUntilSentAsync();
             await BeginSendingAsync();
-            await ReadWhileSendingAsync();
+            await WaitUntilSentAsync();
         }
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
         {
@@ -128,7 +134,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         _session.StopListening();
-        EndSubscriber();
+        StopCountingAsSubscriber();
         if (!_sending.IsCompleted)
         {
             _connection.Abort();
@@ -153,6 +159,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             return false;
         }
 
+        // "default" is the user of Redis clients that send no name. Any other name must be that of the token.
         if (name != "default" && name != principal?.Name)
         {
             return false;
@@ -164,10 +171,12 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public void LogOut() => SetPrincipal(principal: null);
 
-    public bool TryHoldReplies(int bytes) => TryHold(ref _replyMemory, bytes, MemoryUse.Response);
+    public bool TryHoldReplies(int totalBytes) => TryHold(ref _replyMemory, totalBytes, MemoryUse.Response);
 
-    public bool TryHoldCommands(int bytes) =>
-        TryHold(ref _commandMemory, (long)bytes + _reader.HeldBytes, MemoryUse.SmallBody);
+    // One lease covers the session's commands and the incomplete command in the reader. For the memory limit, commands
+    // count like the small bodies of HTTP requests.
+    public bool TryHoldCommands(int totalBytes) =>
+        TryHold(ref _commandMemory, (long)totalBytes + _reader.HeldBytes, MemoryUse.SmallBody);
 
     public bool TryBecomeSubscriber()
     {
@@ -181,11 +190,12 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded)
     {
-        string? code = Errors.CodeOf(Errors.TextOf(reply));
-        bool isRefused = code is "NOAUTH" or "NOPERM" or "WRONGPASS";
+        string? errorCode = Errors.CodeOf(Errors.TextOf(reply));
+        bool isRefused = errorCode is "NOAUTH" or "NOPERM" or "WRONGPASS";
+        // The EXEC of a transaction with keys counts as a write, whatever its commands do.
         bool isTransactionWithKeys = info.Name == "exec" && keys.Length > 0;
         bool isWrite = info.Writes || isTransactionWithKeys;
-        _services.Instruments.OnCommand(info, isError: code is not null);
+        _services.Instruments.OnCommand(info, isError: errorCode is not null);
 
         bool isFlush = info.Name is "flushdb" or "flushall";
         bool isAuditedWrite = isWrite && (isFlush || _services.Audit.IncludesWrites);
@@ -198,7 +208,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 "REDIS",
                 info.Name.ToUpperInvariant(),
                 [.. keys.Select(AuditLog.Encode)],
-                code ?? "OK",
+                errorCode ?? "OK",
                 isRefused
             );
         }
@@ -212,7 +222,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 keys,
                 _receivedAt,
                 isForwarded,
-                hasFailed: Errors.IsClusterFailure(code)
+                hasFailed: Errors.IsClusterFailure(errorCode)
             );
         }
     }
@@ -241,6 +251,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
 
         _principal = principal;
+        // If the server requires no token, each client has all rights.
         Rights = _services.Tokens.IsOpen ? Rights.Admin : RightsOf(principal);
         bool isAuthenticated = Rights != Rights.None;
         _tracked.IsAuthenticated = isAuthenticated;
@@ -262,8 +273,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private CancellationTokenRegistration AbortWhenCancelled(CancellationToken cancellationToken) =>
         cancellationToken.UnsafeRegister(static connection => ((ConnectionContext)connection!).Abort(), _connection);
 
-    private bool TryHoldIncompleteCommand(int bytes) =>
-        TryHold(ref _commandMemory, _session.HeldBytes + bytes, MemoryUse.SmallBody);
+    private bool TryHoldIncompleteCommand(int incompleteBytes) =>
+        TryHold(ref _commandMemory, _session.HeldBytes + incompleteBytes, MemoryUse.SmallBody);
 
     // Adds the commands that have arrived to the session, until maxWaitingBytes wait there. Returns true if it has
     // taken all input. If the session is closing, the input is dropped.
@@ -328,12 +339,15 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             return false;
         }
 
+        // The size of the next command is not known yet. MaxLineBytes covers an inline command, for which the reader
+        // reserves nothing. For any other command, the reader reserves memory as its arguments arrive.
         return TryHoldCommands(_session.HeldBytes + RespReader.MaxLineBytes);
     }
 
+    // Executes all waiting commands. For ConnectionLimit, they count as one request of this connection.
     private async ValueTask ExecuteAsync()
     {
-        if (!_isBusy && !_tracked.TryBegin())
+        if (!_keepsRequestOpen && !_tracked.TryBegin())
         {
             throw new ConnectionAbortedException("this idle connection is replaced by a new one");
         }
@@ -344,12 +358,12 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             {
                 _principal?.Revoked.ThrowIfCancellationRequested();
 
-                BeginExecuting();
+                SuspendMinimumRate();
                 await _session.ExecuteAsync();
-                EndExecuting();
-                DropLateCommands();
-                await SendAsync();
-                ReleaseCommandMemory();
+                ResumeMinimumRate();
+                DropCommandsIfEndIsOverdue();
+                await SendOrPostponeRepliesAsync();
+                ReleaseSurplusCommandMemory();
                 if (!_session.HasCommands)
                 {
                     break;
@@ -360,10 +374,10 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
         finally
         {
-            _isBusy = _session.IsListening;
-            if (!_isBusy)
+            _keepsRequestOpen = _session.IsListening;
+            if (!_keepsRequestOpen)
             {
-                EndSubscriber();
+                StopCountingAsSubscriber();
                 _tracked.End();
             }
         }
@@ -373,7 +387,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     // If the client has gone or the host is stopping, the waiting commands get Backend.MaxWait, and are then dropped.
     // Otherwise they could keep their memory, and delay a stop, for hours.
-    private void DropLateCommands()
+    private void DropCommandsIfEndIsOverdue()
     {
         bool isEnding = _hasOutputEnded || _stopping.IsCancellationRequested;
         if (!isEnding || !_session.HasCommands)
@@ -389,7 +403,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
     }
 
-    private void EndSubscriber()
+    private void StopCountingAsSubscriber()
     {
         if (_isSubscriber)
         {
@@ -398,9 +412,10 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
     }
 
-    private void ReleaseCommandMemory()
+    private void ReleaseSurplusCommandMemory()
     {
-        long needed = (long)_session.HeldBytes + _reader.HeldBytes - FreeBytes;
+        // The bytes of the remaining commands that need a reservation.
+        long needed = (long)_session.HeldBytes + _reader.HeldBytes - ReservationExemptBytes;
         if (needed <= 0)
         {
             _commandMemory?.Dispose();
@@ -413,7 +428,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     }
 
     // Begins to send the replies, unless they can wait for more.
-    private async ValueTask SendAsync()
+    private async ValueTask SendOrPostponeRepliesAsync()
     {
         RespWriter replies = _session.Replies;
         if (replies.Length == 0 || TryPostponeReplies())
@@ -421,13 +436,13 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             return;
         }
 
-        await ReadWhileSendingAsync();
+        await WaitUntilSentAsync();
         bool isReserved = TryHoldReplies(replies.Length);
         await BeginSendingAsync();
         if (!isReserved)
         {
             // The replies have no memory of their own. So their commands' memory stays reserved until they are sent.
-            await ReadWhileSendingAsync();
+            await WaitUntilSentAsync();
         }
     }
 
@@ -441,7 +456,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             return false;
         }
 
-        return TryHoldReplies(replyBytes + FreeBytes);
+        // Adding the exempt bytes cancels the exemption in TryHold, so even short replies need a reservation here.
+        return TryHoldReplies(replyBytes + ReservationExemptBytes);
     }
 
     // Waits until the earlier replies are sent, and then starts to send the current ones in the background.
@@ -450,44 +466,49 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         await _sending;
         RespWriter replies = _session.Replies;
 
-        // Replies count as progress too, because a client that has sent all its commands only reads.
+        // If memory is scarce, the lease of the commands requires a minimum transfer rate. Replies count for that rate
+        // too, because a client that has sent all its commands only reads.
         _commandMemory?.ReportProgress(replies.Length);
-        _sending = WriteAsync(replies.Written, _replyMemory);
+        _sending = WriteToSocketAsync(replies.Written, _replyMemory);
         _replyMemory = null;
         replies.Clear();
     }
 
-    // Waits until the earlier replies are sent. If the client reads none, this buffers its commands, or drops them if
-    // the session is closing. Otherwise a client that sends its whole pipeline before it reads would deadlock with the
-    // server.
-    private async ValueTask ReadWhileSendingAsync()
+    // Waits until the replies that are being sent have left. If the client reads none of them, this receives its
+    // commands meanwhile: it buffers them, or drops them if the session is closing. Otherwise a client that sends its
+    // whole pipeline before it reads would deadlock with the server.
+    private async ValueTask WaitUntilSentAsync()
     {
         while (!_sending.IsCompleted && _reader.IsTrusted && !_hasInputEnded)
         {
             if (_session.IsClosing || await IsStalledAsync(StallTime))
             {
-                await ReadUntilClientReadsAsync();
+                await BufferCommandsWhileStalledAsync();
             }
         }
 
         await _sending;
     }
 
-    // Waits for the given time. Returns true if the client has read nothing meanwhile.
-    private async Task<bool> IsStalledAsync(TimeSpan time)
+    // Waits until the replies are sent, at most for the given time. Returns true if the client has read nothing of them
+    // meanwhile.
+    private async Task<bool> IsStalledAsync(TimeSpan wait)
     {
-        long before = Interlocked.Read(ref _sentPieces);
-        await _sending.WaitAsync(time, _services.Backend.Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return IsSendingStuckAt(before);
+        long countBefore = Interlocked.Read(ref _sentPieceCount);
+        await _sending.WaitAsync(wait, _services.Backend.Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return HasSentNothingSince(countBefore);
     }
 
-    private bool IsSendingStuckAt(long sentPieces) =>
-        !_sending.IsCompleted && Interlocked.Read(ref _sentPieces) == sentPieces;
+    // Returns true if replies are being sent, and no piece has left since _sentPieceCount had this value.
+    private bool HasSentNothingSince(long sentPieceCount) =>
+        !_sending.IsCompleted && Interlocked.Read(ref _sentPieceCount) == sentPieceCount;
 
-    private async Task ReadUntilClientReadsAsync()
+    // Receives commands until the client reads some replies again. If the commands fill the memory, and the client
+    // still reads nothing within ReadGrace, closes the session.
+    private async Task BufferCommandsWhileStalledAsync()
     {
-        long before = Interlocked.Read(ref _sentPieces);
-        while (!_hasInputEnded && IsSendingStuckAt(before))
+        long countBefore = Interlocked.Read(ref _sentPieceCount);
+        while (!_hasInputEnded && HasSentNothingSince(countBefore))
         {
             Task<ReadResult> read = Input.ReadAsync().AsTask();
             Task first = await Task.WhenAny(read, _sending);
@@ -496,30 +517,32 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 Input.CancelPendingRead();
             }
 
-            int maxWaitingBytes = Math.Min(_session.WaitingBytes + Pipeline.MaxBytes, MaxCommandBytes);
+            // Each round adds at most Pipeline.MaxBytes to the backlog, and then lets other connections run.
+            int maxWaitingBytes = Math.Min(_session.WaitingBytes + Pipeline.MaxBytes, MaxBacklogBytes);
             bool isAllTaken = Receive(await read, maxWaitingBytes);
-            bool isOutOfMemory = !isAllTaken && !TryReserveNextCommand(MaxCommandBytes);
+            bool isOutOfMemory = !isAllTaken && !TryReserveNextCommand(MaxBacklogBytes);
             if (isOutOfMemory && await IsStalledAsync(ReadGrace))
             {
-                CloseLongPipeline();
+                CloseBecausePipelineIsTooLong();
             }
 
             await YieldAsync();
         }
     }
 
-    private void CloseLongPipeline()
+    private void CloseBecausePipelineIsTooLong()
     {
         TimeProvider time = _services.Backend.Time;
         _session.CloseWith(Errors.PipelineTooLong);
-        ReleaseCommandMemory();
+        ReleaseSurplusCommandMemory();
         _closeTimer = time.CreateTimer(_ => _connection.Abort(), state: null, CloseTimeout, Timeout.InfiniteTimeSpan);
         _services.Disconnects.OnPipelineTooLong(Address);
     }
 
-    // The caller may clear its RespWriter as soon as this returns a task. Short replies are one piece, which is copied
-    // before the first await. For long replies, RespWriter.Clear takes a new buffer and leaves this one intact.
-    private async Task WriteAsync(ReadOnlyMemory<byte> replies, MemoryLease? memory)
+    // Writes the replies in pieces, and then releases their memory. The caller may clear its RespWriter as soon as this
+    // returns a task. Short replies are one piece, which is copied before the first await. For long replies,
+    // RespWriter.Clear takes a new buffer and leaves the old one, which this method still reads, intact.
+    private async Task WriteToSocketAsync(ReadOnlyMemory<byte> replies, MemoryLease? memory)
     {
         using (memory)
         {
@@ -534,18 +557,19 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                     return;
                 }
 
-                Interlocked.Increment(ref _sentPieces);
+                Interlocked.Increment(ref _sentPieceCount);
                 memory?.ReportProgress(piece.Length);
             }
         }
     }
 
-    // Sends replies and pushes until the read completes.
-    private async ValueTask<ReadResult> SendWhileReadingAsync(Task<ReadResult> read)
+    // Sends replies and pushes until the pending read of the client's input completes. Returns the result of that read.
+    private async ValueTask<ReadResult> SendOutputUntilInputAsync(Task<ReadResult> read)
     {
         while (!read.IsCompleted)
         {
-            // Waiting replies can go when the earlier ones are sent. Without replies, the next output is a push.
+            // Postponed replies can go when the earlier ones are sent. If there are none, the next output is a push. If
+            // the client has no mailbox either, there is nothing more to send.
             Task? canSend = _session.Replies.Length > 0 ? _sending : _session.Mailbox?.WaitAsync();
             if (canSend is null)
             {
@@ -561,7 +585,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 await Task.WhenAny(read, canSend);
             }
 
-            // Takes so few pushes that the writer can keep its buffer.
+            // RespWriter reuses its buffer only up to the size MaxKeptBytes. Taking half of that usually stays below
+            // this size, even if the buffer doubles. So a stream of pushes does not allocate a buffer for each send.
             _session.TakePushes(RespWriter.MaxKeptBytes / 2);
             if (_sending.IsCompleted)
             {
@@ -574,26 +599,27 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     // Suspends the minimum transfer rate, because the client now waits for the cluster. Otherwise a client with a long
     // pipeline or flush would count as too slow.
-    private void BeginExecuting()
+    private void SuspendMinimumRate()
     {
-        _isExecuting = true;
+        _isMinimumRateSuspended = true;
         _commandMemory?.StopEnforcingRate();
         _replyMemory?.StopEnforcingRate();
     }
 
-    private void EndExecuting()
+    private void ResumeMinimumRate()
     {
-        _isExecuting = false;
+        _isMinimumRateSuspended = false;
         _commandMemory?.ResumeEnforcingRate();
         _replyMemory?.ResumeEnforcingRate();
     }
 
-    // Reserves memory for a total of bytes. If memory is scarce, a client that holds some and transfers too little is
-    // disconnected.
-    private bool TryHold(ref MemoryLease? lease, long bytes, MemoryUse use)
+    // Increases the lease so that it covers totalBytes, which includes the bytes that it already holds. Opens the lease
+    // if there is none. Returns false if there is no memory. If memory is scarce, a client that holds some and
+    // transfers too little is disconnected.
+    private bool TryHold(ref MemoryLease? lease, long totalBytes, MemoryUse use)
     {
         long heldBytes = lease?.HeldBytes ?? 0;
-        if (bytes <= heldBytes + FreeBytes)
+        if (totalBytes <= heldBytes + ReservationExemptBytes)
         {
             return true;
         }
@@ -602,13 +628,14 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         {
             lease = _services.Memory.Open(use);
             AbortWhenCancelled(lease.EnforceMinimumRate());
-            if (_isExecuting)
+            if (_isMinimumRateSuspended)
             {
                 lease.StopEnforcingRate();
             }
         }
 
-        // This reserves the free bytes too. So the next commands pass the check above, and take no lock.
-        return lease.TryHold(bytes);
+        // This reserves the whole total, without subtracting ReservationExemptBytes. So the total can grow by that much
+        // before this method needs the MemoryLimiter, and its lock, again.
+        return lease.TryHold(totalBytes);
     }
 }

@@ -42,7 +42,7 @@ public sealed record RedisPort(
 /// </summary>
 public static class RedisServer
 {
-    private const byte TlsHandshake = 0x16; // the first byte of a TLS connection (RFC 8446, section 5.1)
+    private const byte TlsHandshakeRecordType = 0x16; // the first byte of a TLS connection (RFC 8446, section 5.1)
 
     /// <summary>Listens on a port.</summary>
     /// <param name="builder">The host.</param>
@@ -90,7 +90,8 @@ public static class RedisServer
         listen.Run(connection => ServeAsync(connection, services, port));
     }
 
-    // One port serves clients with and without TLS. The first byte of a connection decides.
+    // One port serves clients with and without TLS. The first byte of a connection decides. The next middleware is the
+    // TLS of UseHttps below, so a connection without TLS bypasses it and is served directly.
     private static void UseTlsOnDemand(ListenOptions listen, RedisPort port, CertificateFiles certificates)
     {
         IServiceProvider services = listen.ApplicationServices;
@@ -103,7 +104,7 @@ public static class RedisServer
                 }
                 else if (port.RequiresTls)
                 {
-                    await RefuseAsync(connection);
+                    await RefuseWithoutTlsAsync(connection);
                 }
                 else
                 {
@@ -141,8 +142,8 @@ public static class RedisServer
         try
         {
             ReadResult read = await input.ReadAsync();
-            bool isTls = read.Buffer.FirstSpan is [TlsHandshake, ..];
-            input.AdvanceTo(read.Buffer.Start);
+            bool isTls = read.Buffer.FirstSpan is [TlsHandshakeRecordType, ..];
+            input.AdvanceTo(read.Buffer.Start); // consumes nothing, so the next reader gets the same bytes
             return isTls;
         }
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
@@ -151,7 +152,7 @@ public static class RedisServer
         }
     }
 
-    private static async Task RefuseAsync(ConnectionContext connection) =>
+    private static async Task RefuseWithoutTlsAsync(ConnectionContext connection) =>
         await connection.Transport.Output.WriteAsync(
             RespWriter.ErrorOf("ERR this port requires TLS, because Http:Enabled is false")
         );

@@ -11,11 +11,11 @@ internal static class ConfigFile
     private const int MaxBytes = 1 << 20;
 
     /// <summary>Reads a file, which can be a pipe.</summary>
-    /// <param name="source">The origin of the path, for messages.</param>
+    /// <param name="source">The subject of an error such as "--config names PATH, which ...".</param>
     /// <param name="path">The file.</param>
     public static IConfiguration Read(string source, string path)
     {
-        byte[] content = new byte[MaxBytes + 1];
+        byte[] content = new byte[MaxBytes + 1]; // the extra byte reveals a file that is too long
         string? problem = SmallFile.Read(path, MaxBytes, content, out int length, out _);
         if (problem is not null)
         {

@@ -17,7 +17,9 @@ public sealed class ServerOptions
 
     private const int MaxHosts = 64;
 
-    /// <summary>The name of this node or gateway. Its results carry the same name.</summary>
+    /// <summary>
+    /// The name of this node or gateway. It must equal the name that its results of reads and writes carry.
+    /// </summary>
     public string Name { get; set; } = "";
 
     /// <summary>The maximum length of a value in bytes; default 4 MiB. A longer value returns 413.</summary>
@@ -53,7 +55,10 @@ public sealed class ServerOptions
     /// </summary>
     public long MaxBytesInFlight { get; set; } = 256L * 1024 * 1024;
 
-    /// <summary>The maximum number of streams of changes; default 1,000. Further ones return 503.</summary>
+    /// <summary>
+    /// The maximum number of change streams, which are responses to watchers of the change feed; default 1,000. Further
+    /// ones return 503.
+    /// </summary>
     public int MaxChangeStreams { get; set; } = 1000;
 
     /// <summary>
@@ -74,7 +79,9 @@ public sealed class ServerOptions
     /// <summary>The maximum time for which a running listing retries while the node is busy.</summary>
     internal TimeSpan NodeListingRetryTime { get; set; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>The time for which a stream may hold a page while others wait for memory.</summary>
+    /// <summary>
+    /// The time for which a change stream may hold a page of changes while other streams wait for memory.
+    /// </summary>
     internal TimeSpan ChangeHoldGrace { get; set; } = TimeSpan.FromSeconds(1);
 
     /// <summary>The maximum time for which a stream waits for memory.</summary>
@@ -93,8 +100,9 @@ public sealed class ServerOptions
     internal long MaxFormBytes => (3L * MaxValueBytes) + (64 * 1024);
 
     /// <summary>
-    /// Returns <see cref="AllowedHosts"/> for a server. Its own address is always allowed: health checks use it. By
-    /// default a server on a loopback address allows <c>localhost</c> and its node's name. Others allow any host.
+    /// Returns the value of <see cref="AllowedHosts"/> for a server. If the operator has set
+    /// <paramref name="allowed"/>, the listening address is added, because health checks use it. Otherwise a server on
+    /// a loopback address allows <c>localhost</c> and its node's name, and any other server allows any host.
     /// </summary>
     public static IReadOnlyList<string> HostsOf(IPAddress listening, string node, IReadOnlyList<string>? allowed = null)
     {

@@ -37,8 +37,8 @@ internal static class SettingsBinder
         }
     }
 
-    // Binds one setting at a time, so that an error has the setting's full name. The binder's own messages lack it, or
-    // quote the value, which can be a secret.
+    // Binds one setting at a time, so that an error has the setting's full name. The messages of .NET's binder lack
+    // that name, or quote the value, which can be a secret.
     private static void BindSetting(string name, string? value, IReadOnlyDictionary<string, object> sections)
     {
         // A name is "section:property", or "section:property:index" for an item of a list.
@@ -49,7 +49,8 @@ internal static class SettingsBinder
             throw Unknown(name);
         }
 
-        // The binder would accept any text as the index of a list, and would set a member such as ByteSize.Bytes.
+        // A third segment must be the index of a list. .NET's binder would accept any text as an index, and would also
+        // set a member such as ByteSize.Bytes.
         string property = segments[1];
         if (segments.Length == 3 && !segments[2].All(char.IsAsciiDigit))
         {
@@ -72,10 +73,11 @@ internal static class SettingsBinder
         }
         catch (InvalidOperationException exception)
         {
+            // The binder reports an unknown property without an inner exception. It wraps the error of a converter.
             throw exception.InnerException switch
             {
                 null => Unknown(name),
-                ConfigurationException format => Invalid(name, format.Message),
+                ConfigurationException ofConverter => Invalid(name, ofConverter.Message),
                 _ => Invalid(name, DescribeValidValues(options, property)),
             };
         }

@@ -17,13 +17,13 @@ internal static class SettingsSources
             string appSettings = Path.Combine(folder, "appsettings.json");
             if (File.Exists(appSettings))
             {
-                builder.AddInMemoryCollection(ValuesOf(ConfigFile.Read("This program", appSettings)));
+                builder.AddInMemoryCollection(ValuesOf(ConfigFile.Read(source: "This program", appSettings)));
             }
         }
 
         if (path is not null)
         {
-            IConfiguration file = ConfigFile.Read("--config", path);
+            IConfiguration file = ConfigFile.Read(source: "--config", path);
             IConfigurationSection? unknown = file.GetChildren()
                 .FirstOrDefault(static section => !IsSection(section.Key));
             if (unknown is not null)
@@ -42,11 +42,13 @@ internal static class SettingsSources
     /// <summary>Returns whether this is the name of a known section.</summary>
     public static bool IsSection(string name) => name.ToUpperInvariant() is "DISTSTORE" or "LOGGING";
 
-    // AddConfiguration would skip empty values. An empty list of tokens must be an error, and not an open API.
+    // Returns all settings of a source, to copy them. AddConfiguration is not used, because it would skip empty values.
+    // Then an empty Security:Tokens would leave the API open, but it must be an error.
     private static IEnumerable<KeyValuePair<string, string?>> ValuesOf(IConfiguration source) =>
         source.AsEnumerable().Where(static setting => setting.Value is not null);
 
-    // Otherwise a setting with a misspelt section, perhaps a secret, would silently be missing.
+    // Refuses variables such as Distore__Http__Port, whose first part only resembles "Diststore". Otherwise such a
+    // setting, perhaps a secret, would silently be missing.
     private static void RefuseMisspeltEnvironment()
     {
         foreach (string name in Environment.GetEnvironmentVariables().Keys)

@@ -11,7 +11,8 @@ internal sealed class JoinRefusedException(string message) : Exception(message);
 
 /// <summary>
 /// Ensures that no other live node has the name or the store id of this node, for example after a data directory was
-/// copied. Only a reply proves a duplicate. The check waits for a former incarnation that has not ended yet.
+/// copied. A silo with this node's name may also be a former incarnation that is dead, but not yet declared so. So only
+/// a reply to a ping proves a duplicate; without a reply, the check waits and tries again.
 /// </summary>
 internal sealed class DuplicateNodeCheck(
     IGrainFactory grains,
@@ -25,7 +26,8 @@ internal sealed class DuplicateNodeCheck(
     /// <summary>The limit for waiting until a former incarnation of this node has ended or is declared dead.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
 
-    // The limit for waiting for a silent node that may have the same store. By then it has replied or is declared dead.
+    // A node of another name that does not reply may have the same store id. After this time, the check ignores it,
+    // because a live node would have replied by then.
     private static readonly TimeSpan SilenceTimeout = TimeSpan.FromSeconds(5);
 
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
@@ -56,8 +58,9 @@ internal sealed class DuplicateNodeCheck(
     }
 
     /// <summary>
-    /// Repeats the check for the name, because nodes that join together may miss each other. Returns a problem, or null
-    /// if it was stopped.
+    /// Repeats the check for the name while the node runs, because nodes that join together may miss each other.
+    /// Returns the error message if this node must give up its name, or null when <paramref name="stopping"/> is
+    /// cancelled.
     /// </summary>
     public async Task<string?> WatchAsync(CancellationToken stopping)
     {
@@ -66,7 +69,7 @@ internal sealed class DuplicateNodeCheck(
             using var timer = new PeriodicTimer(WatchPeriod, time);
             while (await timer.WaitForNextTickAsync(stopping))
             {
-                foreach (SiloAddress duplicate in members.Current.DuplicateSilos.Where(HasPrecedence))
+                foreach (SiloAddress duplicate in members.Current.DuplicateSilos.Where(HasPrecedenceOverThisNode))
                 {
                     PingReply? reply = await PingAsync(MemberSet.KeyOf(duplicate));
                     if (reply is { IsLeaving: false } && reply.Id.IncarnationId != node.Id.IncarnationId)
@@ -84,6 +87,7 @@ internal sealed class DuplicateNodeCheck(
         return null;
     }
 
+    // Looks once for another node with this node's name or store id. Returns null if this node may take part.
     private async Task<Problem?> FindDuplicateAsync(bool ignoresSilentNodes)
     {
         MemberSet current = members.Current;
@@ -92,12 +96,12 @@ internal sealed class DuplicateNodeCheck(
         {
             // A running node always keeps its name. Of two nodes that are starting, the one that joined first keeps it.
             PingReply? reply = await PingAsync(MemberSet.KeyOf(duplicate));
-            if (reply is { IsStarting: true } && !HasPrecedence(duplicate))
+            if (reply is { IsStarting: true } && !HasPrecedenceOverThisNode(duplicate))
             {
                 continue;
             }
 
-            // Without a reply, the other node may be dead and not yet declared so.
+            // The name may soon be free: the other node may be leaving, or be dead and not yet declared so.
             bool isRunning = reply is { IsLeaving: false };
             nameProblem = new Problem(NameTakenMessage(duplicate), IsCertain: isRunning);
             if (isRunning)
@@ -137,17 +141,20 @@ internal sealed class DuplicateNodeCheck(
         );
     }
 
-    private bool HasPrecedence(SiloAddress other) => MemberSet.HasPrecedenceOver(other, local.SiloAddress);
+    // Returns true if the other silo, and not this one, may keep the name that both have.
+    private bool HasPrecedenceOverThisNode(SiloAddress other) => MemberSet.HasPrecedenceOver(other, local.SiloAddress);
 
     private string NameTakenMessage(SiloAddress duplicate) =>
         $"Another node named {node.Name} runs at {duplicate.Endpoint}. "
         + "Stop it, or set Diststore:Node:Name to another name.";
 
-    private async Task<PingReply?> PingAsync(string key)
+    // Returns null if there is no reply. The grain key is a node's name, or comes from MemberSet.KeyOf, which addresses
+    // one of several silos with the same name.
+    private async Task<PingReply?> PingAsync(string grainKey)
     {
         try
         {
-            return await grains.GetGrain<IPeerGrain>(key).PingAsync(write: false).WaitAsync(ReplyTimeout, time);
+            return await grains.GetGrain<IPeerGrain>(grainKey).PingAsync(write: false).WaitAsync(ReplyTimeout, time);
         }
         catch (Exception)
         {
@@ -156,5 +163,6 @@ internal sealed class DuplicateNodeCheck(
         }
     }
 
+    // A reason why this node may not take part. If it is not certain, it may go away, so RunAsync checks again.
     private sealed record Problem(string Message, bool IsCertain);
 }

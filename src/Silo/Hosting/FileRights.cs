@@ -5,17 +5,19 @@ namespace Diststore.Silo.Hosting;
 /// <summary>Permissions of the files that the process creates.</summary>
 internal static class FileRights
 {
-    private const int GroupAndOthers = 0b000_111_111;
+    private const int GroupAndOthersPermissionBits = 0b000_111_111;
 
     /// <summary>Makes new files accessible to their owner only. Does nothing on Windows.</summary>
     public static void RestrictNewFilesToOwner()
     {
         if (!OperatingSystem.IsWindows())
         {
-            _ = SetMask(GroupAndOthers);
+            _ = SetMask(GroupAndOthersPermissionBits);
         }
     }
 
+    // Sets the permission bits that new files do not get. Despite its name, System32 also has an effect on Unix: the
+    // runtime then does not look for the library in the program's folder.
     [DllImport("libc", EntryPoint = "umask")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
     private static extern int SetMask(int mask);

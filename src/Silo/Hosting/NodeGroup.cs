@@ -11,7 +11,7 @@ namespace Diststore.Silo.Hosting;
 internal sealed class NodeGroup : IAsyncDisposable
 {
     private readonly NodeSupervisor[] _nodes;
-    private volatile bool _hasGivenUp;
+    private volatile bool _hasNodeFailedPermanently;
 
     /// <summary>
     /// Opens the stores of the nodes. The caller disposes <paramref name="logs"/> and <paramref name="console"/> after
@@ -23,9 +23,9 @@ internal sealed class NodeGroup : IAsyncDisposable
         var nodes = new List<NodeSupervisor>();
         try
         {
-            foreach ((int number, SiloSettings settings) in options.Nodes.Index())
+            foreach ((int nodeIndex, SiloSettings settings) in options.Nodes.Index())
             {
-                (ILoggerFactory loggers, EventLog events) = logs[number];
+                (ILoggerFactory loggers, EventLog events) = logs[nodeIndex];
                 NodeStore store = OpenStore(settings, time, loggers, events);
                 var supervisor = new NodeSupervisor(
                     settings,
@@ -63,7 +63,7 @@ internal sealed class NodeGroup : IAsyncDisposable
     public async Task<bool> IsAliveAsync()
     {
         await Task.WhenAll(_nodes.Select(static node => node.PingAsync()));
-        return !_hasGivenUp;
+        return !_hasNodeFailedPermanently;
     }
 
     /// <summary>
@@ -83,12 +83,15 @@ internal sealed class NodeGroup : IAsyncDisposable
     /// </summary>
     public async Task RunAsync(CancellationToken stop)
     {
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        Task[] watches = [.. _nodes.Select(node => node.WatchAsync(end.Token))];
-        Task firstEnded = await Task.WhenAny(watches);
-        _hasGivenUp = !stop.IsCancellationRequested;
-        await end.CancelAsync();
-        await Task.WhenAll(watches).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        using var endSupervision = CancellationTokenSource.CreateLinkedTokenSource(stop);
+
+        // Each of these tasks restarts its node after a failure. It ends only if it is cancelled, or if its node may
+        // not join the cluster again.
+        Task[] supervisions = [.. _nodes.Select(node => node.WatchAsync(endSupervision.Token))];
+        Task firstEnded = await Task.WhenAny(supervisions);
+        _hasNodeFailedPermanently = !stop.IsCancellationRequested;
+        await endSupervision.CancelAsync();
+        await Task.WhenAll(supervisions).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         foreach (NodeSupervisor node in _nodes.Reverse())
         {
             await node.StopAsync();

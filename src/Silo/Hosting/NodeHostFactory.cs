@@ -25,12 +25,14 @@ internal static class NodeHostFactory
     // Bounds an orderly stop: HTTP requests in flight, the transfer of the node's roles, and the silo's leaving.
     public static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(30);
 
-    // Gateways also route calls for other nodes through this silo. When it stops, responses in flight have this time to
-    // arrive. Otherwise the outcome of a write would be unknown. It exceeds the default of Masters:ReplyTimeout.
+    // Gateways also route calls for other nodes through this silo. A stopping silo waits this long, so that the
+    // responses to such calls still reach the gateways. Otherwise the outcome of a write would be unknown. A write can
+    // wait for the other master for Masters:ReplyTimeout, so this time exceeds that setting's default.
     private static readonly TimeSpan GatewayDrainTime = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// Builds the host of the node. Just before it listens for HTTP, it stops <paramref name="outage"/>.
+    /// Builds the host of the node, without starting it. When the host starts, it stops <paramref name="outageServer"/>
+    /// just before it listens on the HTTP port itself.
     /// </summary>
     public static async Task<WebApplication> BuildAsync(
         SiloSettings settings,
@@ -40,7 +42,7 @@ internal static class NodeHostFactory
         IConfiguration configuration,
         ConsoleLog console,
         SiloFault fault,
-        OutageServer outage
+        OutageServer outageServer
     )
     {
         // Hosted services start in this order and stop in reverse. Kestrel starts last and stops first.
@@ -50,12 +52,13 @@ internal static class NodeHostFactory
         AddNode(builder.Services, settings);
         AddHttp(builder, settings);
         settings.ListenForRedis(builder, static services => services.GetRequiredService<Node>());
-        builder.Services.AddHostedService(_ => new PortHandover(outage));
+        builder.Services.AddHostedService(_ => new PortHandover(outageServer));
 
         WebApplication app = builder.Build();
         try
         {
-            // This must happen before anything reads the silo's address, because the first read fixes its generation.
+            // LocalSilo must read the membership table before anything reads the silo's address. The first read of the
+            // address fixes its generation, a number that must exceed those of this node's former incarnations.
             var membership = app.Services.GetRequiredService<IMembershipTable>();
             await app.Services.GetRequiredService<LocalSilo>().ObserveFormerIncarnationsAsync(membership);
         }
@@ -66,7 +69,9 @@ internal static class NodeHostFactory
         }
 
         var node = app.Services.GetRequiredService<Node>();
-        app.Lifetime.ApplicationStopping.Register(node.ReportStopping); // HTTP stops before the node does
+
+        // HTTP stops before the node does, so the node must report that it stops as soon as the host begins to stop.
+        app.Lifetime.ApplicationStopping.Register(node.ReportStopping);
         app.UseDiststore();
         return app;
     }
@@ -81,7 +86,7 @@ internal static class NodeHostFactory
     {
         WebApplicationBuilder builder = CreateBuilder(configuration, console);
         AddHttp(builder, settings);
-        builder.Services.AddSingleton<IMeterFactory, UnreadMeters>();
+        builder.Services.AddSingleton<IMeterFactory, UnexportedMeters>();
         WebApplication app = builder.Build();
         app.UseOutage(settings.Node.Name, reason);
         return app;
@@ -135,12 +140,12 @@ internal static class NodeHostFactory
             GuardPorts(silo.Services, settings, identity);
         }
 
-        NodeSettings node = settings.ToNodeSettings() with
+        NodeSettings nodeSettings = settings.ToNodeSettings() with
         {
             Voters = () => clustering.Voters,
             Down = () => clustering.Roster.Down,
         };
-        silo.AddDiststoreGrains(node, (int)settings.Limits.MaxValueBytes.Bytes);
+        silo.AddDiststoreGrains(nodeSettings, (int)settings.Limits.MaxValueBytes.Bytes);
         if (Telemetry.IsExported)
         {
             silo.AddRequestTracing();
@@ -174,6 +179,7 @@ internal static class NodeHostFactory
             connections.ConfigureSiloInboundConnection(connection => MasterTransport.Accept(connection, provider));
     }
 
+    // Requires the handshake with the cluster key on all connections of the silo, to and from silos and gateways.
     private static void GuardPorts(IServiceCollection services, SiloSettings settings, PeerIdentity identity)
     {
         settings.AddConnectionGuard(services);
@@ -213,9 +219,9 @@ internal static class NodeHostFactory
     }
 
     // Stops the outage server, so that Kestrel can bind the port. It is the last service that starts before Kestrel.
-    private sealed class PortHandover(OutageServer outage) : IHostedService
+    private sealed class PortHandover(OutageServer outageServer) : IHostedService
     {
-        public Task StartAsync(CancellationToken cancellationToken) => outage.StopAsync();
+        public Task StartAsync(CancellationToken cancellationToken) => outageServer.StopAsync();
 
         public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
     }
@@ -224,7 +230,7 @@ internal static class NodeHostFactory
     /// Gives the outage server, which has no <c>/metrics</c>, a meter that is not exported. If it used the names of the
     /// node's meters, disposing them would also end the export of the node's metrics.
     /// </summary>
-    private sealed class UnreadMeters : IMeterFactory
+    private sealed class UnexportedMeters : IMeterFactory
     {
         private readonly Meter _meter = new("Outage");
 
@@ -233,6 +239,7 @@ internal static class NodeHostFactory
         public void Dispose() => _meter.Dispose();
     }
 
+    // Replaces the default lifetime of a host, which would handle Ctrl-C itself.
     private sealed class NoLifetime : IHostLifetime
     {
         public Task WaitForStartAsync(CancellationToken cancellationToken) => Task.CompletedTask;

@@ -5,7 +5,7 @@ using Diststore.Silo.Settings;
 
 namespace Diststore.Silo.Hosting;
 
-/// <summary>The log of a node, and the events that it records.</summary>
+/// <summary>The loggers for a node's text log, and the events that the node records for operators.</summary>
 internal sealed record NodeLog(ILoggerFactory Loggers, EventLog Events);
 
 /// <summary>The logs of all nodes of the process.</summary>
@@ -16,7 +16,8 @@ internal sealed class NodeLogs(StartupOptions options, ConsoleLog console) : IDi
     /// <summary>The log for everything that the nodes share. It is the log of the first node.</summary>
     public NodeLog Process => _logs[0];
 
-    public NodeLog this[int node] => _logs[node];
+    /// <summary>The log of the node at this index of <see cref="StartupOptions.Nodes"/>.</summary>
+    public NodeLog this[int nodeIndex] => _logs[nodeIndex];
 
     public void Dispose() => Array.ForEach(_logs, static log => log.Loggers.Dispose());
 

@@ -9,13 +9,13 @@ namespace Diststore.Silo.Hosting;
 internal delegate void NodeFailureHandler(Exception exception);
 
 /// <summary>
-/// Starts the node after its silo has joined, and stops it before the silo leaves. Otherwise the node could not
-/// transfer its role.
+/// Starts the node after its silo has joined, and stops it before the silo leaves. Without its silo, a stopping master
+/// could not hand its role over to another node.
 /// </summary>
 internal sealed partial class NodeService(
     Node node,
     DatagramSockets sockets,
-    DuplicateNodeCheck check,
+    DuplicateNodeCheck duplicateCheck,
     HostedNodeSettings settings,
     NodeFailureHandler onFailed,
     EventRecorder events,
@@ -23,11 +23,11 @@ internal sealed partial class NodeService(
 ) : IHostedService, IDisposable
 {
     private readonly CancellationTokenSource _stopping = new();
-    private Task _watch = Task.CompletedTask;
+    private Task _duplicateWatch = Task.CompletedTask;
 
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        await check.RunAsync(cancellationToken);
+        await duplicateCheck.RunAsync(cancellationToken);
         node.Failed += exception => onFailed(exception);
         string? problem = await node.JoinAsync().WaitAsync(cancellationToken);
         if (problem is not null)
@@ -45,7 +45,7 @@ internal sealed partial class NodeService(
             );
         }
 
-        _watch = WatchAsync();
+        _duplicateWatch = FailOnDuplicateNameAsync();
         sockets.Open();
         node.Start();
     }
@@ -53,15 +53,16 @@ internal sealed partial class NodeService(
     public async Task StopAsync(CancellationToken cancellationToken)
     {
         await _stopping.CancelAsync();
-        await _watch;
+        await _duplicateWatch;
         await node.StopAsync().WaitAsync(cancellationToken);
     }
 
     public void Dispose() => _stopping.Dispose();
 
-    private async Task WatchAsync()
+    // Runs until the node stops. Ends the node if another node turns out to have its name, and the right to keep it.
+    private async Task FailOnDuplicateNameAsync()
     {
-        if (await check.WatchAsync(_stopping.Token) is { } problem)
+        if (await duplicateCheck.WatchAsync(_stopping.Token) is { } problem)
         {
             onFailed(new JoinRefusedException(problem));
         }

@@ -20,7 +20,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
     private readonly ILogger<RocksStore> _storeLogger;
     private readonly ILogger<NodeStore> _logger;
     private readonly EventRecorder _events;
-    private bool _isClosed; // closed and not reopened yet
+    private bool _isClosed; // Current is closed or closing, and no new store has replaced it yet
 
     private NodeStore(HostedNodeSettings settings, TimeProvider time, ILoggerFactory loggers, EventRecorder events)
     {
@@ -42,7 +42,9 @@ internal sealed partial class NodeStore : IAsyncDisposable
     /// <summary>The store for the next start of the host; <see langword="null"/> if it was never opened.</summary>
     public RocksStore? Current { get; private set; }
 
-    /// <summary>The reason why the first attempt did not open the store, if the disk was full.</summary>
+    /// <summary>
+    /// The error message if <see cref="Open"/> could not open the store because the disk was full; otherwise null.
+    /// </summary>
     public string? DiskFullReason { get; }
 
     /// <summary>Opens the store. If the disk is full, <see cref="ReopenAsync"/> can open it later.</summary>
@@ -102,7 +104,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
         using var quarantine = new Quarantine(options);
         try
         {
-            return OpenWithLocalEntries(options, quarantine);
+            return OpenAndCopyLocalOnlyEntries(options, quarantine);
         }
         catch (StoreOpenException exception)
             when (exception.Problem == StoreOpenProblem.DiskFull && quarantine.All is { Count: > 0 } stores)
@@ -115,13 +117,13 @@ internal sealed partial class NodeStore : IAsyncDisposable
     }
 
     // Opens the store, and copies the local-only entries of quarantined stores into it.
-    private RocksStore OpenWithLocalEntries(RocksStoreOptions options, Quarantine quarantine)
+    private RocksStore OpenAndCopyLocalOnlyEntries(RocksStoreOptions options, Quarantine quarantine)
     {
         RocksStore? store = null;
         try
         {
             store = OpenOrQuarantine(options, quarantine);
-            CopyLocalEntries(quarantine, store);
+            CopyLocalOnlyEntries(quarantine, store);
             return store;
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
@@ -132,7 +134,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
         }
     }
 
-    private void CopyLocalEntries(Quarantine quarantine, RocksStore store)
+    private void CopyLocalOnlyEntries(Quarantine quarantine, RocksStore store)
     {
         try
         {
@@ -157,6 +159,8 @@ internal sealed partial class NodeStore : IAsyncDisposable
         catch (StoreOpenException exception) when (exception.IsDamaged)
         {
             quarantine.MarkDamagedForQuarantine(exception.Message);
+
+            // Opening moves the marked store into the quarantine, as the last one there, and creates an empty store.
             RocksStore empty = RocksStore.Open(options);
             string folder = quarantine.PathOf(quarantine.All[^1]);
             LogQuarantined(_logger, _settings.Name, folder, exception.Message);

@@ -10,24 +10,28 @@ using Diststore.Silo.Settings;
 namespace Diststore.Silo.Hosting;
 
 /// <summary>
-/// Keeps one node running. If the cluster declares its silo dead, or the store fails, the supervisor starts a new host
-/// on the same store. In the masters' view that is a new incarnation.
+/// Keeps one node running. The node runs in a .NET <em>host</em>, together with its silo and its HTTP server. If the
+/// cluster declares the silo dead, or the store fails, the supervisor starts a new host on the same store. In the
+/// masters' view that is a new incarnation.
 /// </summary>
 internal sealed partial class NodeSupervisor : IAsyncDisposable
 {
     // The pause before a restart doubles with each failure. It is reset after the node has run for SteadyUptime.
-    private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan MinRestartPause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan MaxRestartPause = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan SteadyUptime = TimeSpan.FromMinutes(1);
 
+    // If the wait for the voters takes longer, the outage server starts.
+    private static readonly TimeSpan OutageServerDelay = TimeSpan.FromMilliseconds(500);
+
     // If a start takes longer, the supervisor logs that the node has not joined yet.
-    private static readonly TimeSpan SlowStart = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan SlowStartThreshold = TimeSpan.FromSeconds(10);
 
     // Limits the abort of a host, and the disposal of any host.
-    private static readonly TimeSpan EndTimeout = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan AbortOrDisposeTimeout = TimeSpan.FromSeconds(15);
 
     // Limits an orderly stop. It is longer than the host's own timeout, so that the host's expires first.
-    private static readonly TimeSpan StopTimeout = NodeHostFactory.ShutdownTimeout + TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan OrderlyStopTimeout = NodeHostFactory.ShutdownTimeout + TimeSpan.FromSeconds(2);
 
     private readonly SiloSettings _settings;
     private readonly Clustering _clustering;
@@ -37,12 +41,12 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private readonly TimeProvider _time;
     private readonly NodeStore _store; // owned; survives restarts of the host
     private readonly EventLog _events; // survives restarts of the host
-    private readonly OutageServer _outage;
-    private readonly RetryLog _failures = new();
+    private readonly OutageServer _outageServer; // answers HTTP requests while no host runs
+    private readonly RetryLog _failureLogFilter = new(); // a repeated reason is logged only once
     private volatile string _notRunningReason;
-    private SiloFault _fault = new();
-    private bool _hasJoined;
-    private WebApplication? _app;
+    private SiloFault _fault = new(); // receives the failure of the current host; each host has a new one
+    private bool _hasReachedVoters;
+    private WebApplication? _host;
     private volatile Node? _node; // null unless the host runs
 
     public NodeSupervisor(
@@ -65,7 +69,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         _logger = logger;
         _time = time;
         _notRunningReason = $"{settings.Node.Name} is starting";
-        _outage = new OutageServer(settings, configuration, console, logger, () => _notRunningReason);
+        _outageServer = new OutageServer(settings, configuration, console, logger, () => _notRunningReason);
     }
 
     /// <summary>The reason why the node is not ready, or <see langword="null"/>. Thread-safe.</summary>
@@ -86,8 +90,8 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     }
 
     /// <summary>
-    /// Starts the node. If its disk is full, or it fails or loses the voters meanwhile, <see cref="WatchAsync"/> starts
-    /// it later.
+    /// Starts the node. Also returns normally if the disk is full, or if the node fails or the voters stop answering
+    /// during the start. That is recorded as a failure, after which <see cref="WatchAsync"/> starts the node again.
     /// </summary>
     /// <exception cref="ConfigurationException">The node cannot start.</exception>
     /// <exception cref="JoinRefusedException">The node may not join the cluster.</exception>
@@ -105,14 +109,14 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
         catch (Exception exception) when (exception.GetBaseException() is MetadataUnavailableException)
         {
-            // The voters have answered before, so they will probably return.
+            // The voters answered in WaitForVotersAsync, so they will probably return. The node is restarted then.
             _fault.Report(RootMessageOf(exception));
         }
         catch (Exception exception)
             when (exception.GetBaseException() is OperationCanceledException && _fault.Reason.IsCompleted)
         {
-            // The node has failed while its host started, for instance because it quarantines its store. WatchAsync
-            // reports that.
+            // The node has failed while its host started, for instance because it quarantines its store.
+            // RestartOnFailureAsync reports that.
         }
         catch (Exception exception)
             when (exception is not (ConfigurationException or JoinRefusedException) && !stop.IsCancellationRequested)
@@ -139,16 +143,16 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             pause = NextPause(pause, _time.GetElapsedTime(startedAt));
             _notRunningReason =
                 $"{_settings.Node.Name} is down and tries to start again at least every "
-                + $"{MaxPause.TotalSeconds} s: {failure.Message}";
-            if (_failures.OnFailure(failure.Message))
+                + $"{MaxRestartPause.TotalSeconds} s: {failure.Message}";
+            if (_failureLogFilter.OnFailure(failure.Message))
             {
                 LogFailed(_settings.Node.Name, failure.Message);
                 _events.Recorder.Failed(failure.Message);
-                LogStartingAgain(_settings.Node.Name, pause.TotalSeconds, MaxPause.TotalSeconds);
+                LogStartingAgain(_settings.Node.Name, pause.TotalSeconds, MaxRestartPause.TotalSeconds);
             }
 
             await EndHostAsync(orderly: false);
-            await _outage.StartAsync();
+            await _outageServer.StartAsync();
             await Task.Delay(pause, _time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
@@ -159,12 +163,12 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await EndHostAsync(orderly: false);
-        await _outage.StopAsync();
+        await _outageServer.StopAsync();
         await _store.DisposeAsync();
     }
 
-    // Returns the reason why the silo failed, or null after the stop. Starts a new host only after a failure, because
-    // StartAsync has started the first one.
+    // Returns the reason why the silo failed, or null if "stop" is cancelled. In the first call, lastFailure is null,
+    // and StartAsync has started the host already. Later calls reopen the store and start a new host.
     private async Task<Exception?> RunUntilFailureAsync(Exception? lastFailure, CancellationToken stop)
     {
         try
@@ -174,7 +178,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
                 _fault = new SiloFault();
                 await _store.ReopenAsync(lastFailure);
                 await StartHostAsync(stop);
-                if (_failures.OnSuccess())
+                if (_failureLogFilter.OnSuccess())
                 {
                     LogStarted(_settings.Node.Name);
                 }
@@ -199,11 +203,11 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
     }
 
-    // Waits for the voters before the node's first start. The store must be open. If the wait is not short, the outage
-    // server answers health checks meanwhile.
+    // Waits for the voters before the node's first start. The store must be open. If the wait takes longer than
+    // OutageServerDelay, the outage server answers health checks meanwhile.
     private async Task WaitForVotersAsync(CancellationToken stop)
     {
-        if (_hasJoined)
+        if (_hasReachedVoters)
         {
             return;
         }
@@ -213,21 +217,21 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             reason => _notRunningReason = $"{_settings.Node.Name} is waiting for the voters: {reason}",
             stop
         );
-        Task firstCompleted = await Task.WhenAny(joining, Task.Delay(MinPause, _time, stop));
+        Task firstCompleted = await Task.WhenAny(joining, Task.Delay(OutageServerDelay, _time, stop));
         if (firstCompleted != joining)
         {
-            await _outage.StartAsync();
+            await _outageServer.StartAsync();
         }
 
         await joining;
         _notRunningReason = $"{_settings.Node.Name} is starting";
-        _hasJoined = true;
+        _hasReachedVoters = true;
     }
 
     private async Task StartHostAsync(CancellationToken stop)
     {
         await WaitForVotersAsync(stop);
-        _app = await NodeHostFactory.BuildAsync(
+        _host = await NodeHostFactory.BuildAsync(
             _settings,
             _store.Current!,
             _events,
@@ -235,18 +239,19 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             _configuration,
             _console,
             _fault,
-            _outage
+            _outageServer
         );
 
-        // A host also stops by itself if one of its services fails.
+        // A host also stops by itself if one of its services fails. The local copy ensures that a late report of this
+        // host does not reach the SiloFault of the next host.
         SiloFault fault = _fault;
-        _app.Lifetime.ApplicationStopping.Register(() => fault.Report("its host has stopped"));
+        _host.Lifetime.ApplicationStopping.Register(() => fault.Report("its host has stopped"));
         try
         {
-            await LogSlowStartAsync(_app.StartAsync(stop).WaitAsync(stop));
-            _node = _app.Services.GetRequiredService<Node>();
+            await AwaitStartAndLogIfSlowAsync(_host.StartAsync(stop).WaitAsync(stop));
+            _node = _host.Services.GetRequiredService<Node>();
         }
-        catch (Exception exception) when (exception is JoinRefusedException || IsStoppedAfterJoining(_app, stop))
+        catch (Exception exception) when (exception is JoinRefusedException || IsStoppingAfterJoin(_host, stop))
         {
             // The silo has joined the membership already and must leave it. Otherwise the node would count as down.
             await EndHostAsync(orderly: true);
@@ -254,14 +259,14 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
     }
 
-    private static bool IsStoppedAfterJoining(WebApplication app, CancellationToken stop) =>
+    private static bool IsStoppingAfterJoin(WebApplication host, CancellationToken stop) =>
         stop.IsCancellationRequested
-        && app.Services.GetRequiredService<ISiloStatusOracle>().CurrentStatus == SiloStatus.Active;
+        && host.Services.GetRequiredService<ISiloStatusOracle>().CurrentStatus == SiloStatus.Active;
 
     // Orleans tries to join for minutes, and logs nothing until it gives up.
-    private async Task LogSlowStartAsync(Task starting)
+    private async Task AwaitStartAndLogIfSlowAsync(Task starting)
     {
-        Task firstCompleted = await Task.WhenAny(starting, Task.Delay(SlowStart, _time));
+        Task firstCompleted = await Task.WhenAny(starting, Task.Delay(SlowStartThreshold, _time));
         if (firstCompleted != starting)
         {
             LogStillStarting(_settings.Node.Name);
@@ -270,27 +275,28 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         await starting;
     }
 
+    // Stops and disposes the current host, if there is one. Logs errors and does not throw them.
     private async Task EndHostAsync(bool orderly)
     {
-        WebApplication? app = Interlocked.Exchange(ref _app, null);
-        if (app is null)
+        WebApplication? host = Interlocked.Exchange(ref _host, null);
+        if (host is null)
         {
             return;
         }
 
         _node = null;
-        await RunEndStepAsync(() => StopHostAsync(app, orderly));
-        await RunEndStepAsync(() => app.DisposeAsync().AsTask().WaitAsync(EndTimeout, _time));
+        await RunAndLogFailureAsync(() => StopHostAsync(host, orderly));
+        await RunAndLogFailureAsync(() => host.DisposeAsync().AsTask().WaitAsync(AbortOrDisposeTimeout, _time));
     }
 
-    private async Task StopHostAsync(WebApplication app, bool orderly)
+    private async Task StopHostAsync(WebApplication host, bool orderly)
     {
         // With a cancelled token the host skips the steps of an orderly stop, which need the cluster.
-        var token = new CancellationToken(canceled: !orderly);
-        TimeSpan timeout = orderly ? StopTimeout : EndTimeout;
+        var skipOrderlyStop = new CancellationToken(canceled: !orderly);
+        TimeSpan timeout = orderly ? OrderlyStopTimeout : AbortOrDisposeTimeout;
         try
         {
-            await app.StopAsync(token).WaitAsync(timeout, _time);
+            await host.StopAsync(skipOrderlyStop).WaitAsync(timeout, _time);
         }
         catch (OperationCanceledException) when (!orderly)
         {
@@ -299,7 +305,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     }
 
     // Logs an exception instead of throwing it. Otherwise it would hide the reason why the node ended.
-    private async Task RunEndStepAsync(Func<Task> step)
+    private async Task RunAndLogFailureAsync(Func<Task> step)
     {
         try
         {
@@ -311,14 +317,14 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
     }
 
-    private static TimeSpan NextPause(TimeSpan last, TimeSpan uptime)
+    private static TimeSpan NextPause(TimeSpan lastPause, TimeSpan uptime)
     {
-        if (last == TimeSpan.Zero || uptime > SteadyUptime)
+        if (lastPause == TimeSpan.Zero || uptime > SteadyUptime)
         {
-            return MinPause;
+            return MinRestartPause;
         }
 
-        return last * 2 < MaxPause ? last * 2 : MaxPause;
+        return lastPause * 2 < MaxRestartPause ? lastPause * 2 : MaxRestartPause;
     }
 
     // Returns the first line of the innermost exception's message.

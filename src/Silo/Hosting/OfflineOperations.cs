@@ -21,14 +21,14 @@ internal static class OfflineOperations
         request.Action switch
         {
             OfflineAction.Verify => Verify(request.Argument),
-            OfflineAction.GatewayKey => GatewayKey(request.Argument, settings),
+            OfflineAction.GatewayKey => DeriveGatewayKey(request.Argument, settings),
             OfflineAction.Voters => await AskVotersAsync(settings, voters => voters.RunAsync(request.Argument)),
             OfflineAction.Forget => await AskVotersAsync(settings, voters => voters.ForgetAsync(request.Argument)),
             OfflineAction.Empty => DeleteStore(settings, request.IsDryRun),
             _ => RestoreCluster(request, settings),
         };
 
-    private static string GatewayKey(string gateway, SiloSettings settings)
+    private static string DeriveGatewayKey(string gateway, SiloSettings settings)
     {
         if (!settings.HasClusterKey)
         {
@@ -85,21 +85,22 @@ internal static class OfflineOperations
         }
 
         // Prepare the data first. If that fails, nothing has changed.
-        string report = "The store stays.";
+        string report = "The store stays."; // --source keeps the node's own store
         if (backupFile is not null)
         {
             report = RestoreBackup(settings, backupFile);
         }
 
-        NewClusterStore cluster = BeginCluster(settings);
-        string unit = cluster.State.Entries == 1 ? "key" : "keys";
-        report += $" The new cluster starts with {FormatCount(cluster.State.Entries)} {unit}.";
+        NewClusterStore store = PrepareStoreForNewCluster(settings);
+        string unit = store.State.Entries == 1 ? "key" : "keys";
+        report += $" The new cluster starts with {FormatCount(store.State.Entries)} {unit}.";
         if (settings.Cluster.Join.Count == 0)
         {
+            // The only voter is in memory, so the voters have no former view that must be replaced.
             return report;
         }
 
-        StoreFirstView(CreateFirstView(settings, cluster), settings);
+        SaveFirstViewForNextStart(CreateFirstView(settings, store), settings);
         return $"{report}\nOn every other node run: diststore restore --empty\n"
             + "Or add --empty to the command that starts that node, and run it once.\n"
             + "Then start all nodes. The others sync from this one.";
@@ -107,7 +108,7 @@ internal static class OfflineOperations
 
     private static string DescribeRestore(string? file, SiloSettings settings)
     {
-        // This comes first, because it also refuses a store that is in use.
+        // Call StoreExists even if no backup is named, because it throws if a running node uses the store.
         bool storeExists = StoreExists(settings);
         if (file is null)
         {
@@ -121,7 +122,7 @@ internal static class OfflineOperations
             + $"This {effect} store in {settings.DataPath}. Writes since the backup are lost.";
     }
 
-    private static void StoreFirstView(MasterView view, SiloSettings settings)
+    private static void SaveFirstViewForNextStart(MasterView view, SiloSettings settings)
     {
         try
         {
@@ -139,14 +140,14 @@ internal static class OfflineOperations
 
     // The view names this node as the only master. Otherwise nodes that start before it would elect a master with an
     // empty store.
-    private static MasterView CreateFirstView(SiloSettings settings, NewClusterStore cluster) =>
+    private static MasterView CreateFirstView(SiloSettings settings, NewClusterStore store) =>
         new(
-            Epoch: cluster.State.HighestEpoch + 1,
+            Epoch: store.State.HighestEpoch + 1,
             History: Guid.NewGuid(),
-            Primary: new MasterId(settings.Node.Name, cluster.StoreId, IncarnationId: Guid.NewGuid()),
+            Primary: new MasterId(settings.Node.Name, store.StoreId, IncarnationId: Guid.NewGuid()),
             Other: null,
             OtherInSync: false,
-            ClusterIdentity: cluster.State.ClusterIdentity
+            ClusterIdentity: store.State.ClusterIdentity
         );
 
     private static string DeleteStore(SiloSettings settings, bool isDryRun)
@@ -230,7 +231,7 @@ internal static class OfflineOperations
         }
     }
 
-    private static NewClusterStore BeginCluster(SiloSettings settings)
+    private static NewClusterStore PrepareStoreForNewCluster(SiloSettings settings)
     {
         try
         {

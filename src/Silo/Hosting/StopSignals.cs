@@ -33,6 +33,7 @@ internal sealed class StopSignals : IDisposable
     {
         if (!_stop.IsCancellationRequested)
         {
+            // Suppress the signal's default action, which ends the process. For a second signal it is not suppressed.
             context.Cancel = true;
             _stop.Cancel();
         }

@@ -13,20 +13,21 @@ namespace Diststore.Silo.Masters;
 /// </summary>
 internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory, IDisposable
 {
-    // Orleans' defaults for TCP keep-alive. The system's default of two hours is longer than firewalls remember an idle
-    // connection.
-    private static readonly SocketConnectionOptions Defaults = new();
+    // These sockets use Orleans' defaults for TCP keep-alive. With the operating system's default of two hours,
+    // firewalls would forget an idle connection.
+    private static readonly SocketConnectionOptions OrleansDefaults = new();
 
-    // Before Orleans closes a TLS connection, it writes the remaining bytes and blocks a thread meanwhile. With
-    // Kestrel's limit of 64 KiB, that would hang if the other end does not read. Orleans' own sockets have no limit.
+    // The bytes that a connection buffers before a write waits. The limit is this high because Orleans, before it
+    // closes a TLS connection, writes the remaining bytes and blocks a thread meanwhile. With Kestrel's default of 64
+    // KiB, that write would hang if the other end does not read. Orleans' own sockets have no limit.
     private const long MaxUnsentBytes = 256 << 20;
 
-    private readonly SocketConnectionContextFactory _connections = new(
+    private readonly SocketConnectionContextFactory _connectionFactory = new(
         new SocketConnectionFactoryOptions { UnsafePreferInlineScheduling = true, MaxWriteBufferSize = MaxUnsentBytes },
         loggers.CreateLogger<InlineSockets>()
     );
 
-    /// <summary>Makes Orleans use these sockets.</summary>
+    /// <summary>Makes Orleans use these sockets. Call it after Orleans has added its services.</summary>
     public static void AddTo(IServiceCollection services)
     {
         services.AddSingleton<InlineSockets>();
@@ -62,7 +63,7 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
         {
             EnableKeepAlive(socket);
             await socket.ConnectAsync(endpoint, cancellationToken);
-            return _connections.Create(socket);
+            return _connectionFactory.Create(socket);
         }
         catch (Exception)
         {
@@ -72,7 +73,7 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
     }
 
     /// <inheritdoc/>
-    public void Dispose() => _connections.Dispose();
+    public void Dispose() => _connectionFactory.Dispose();
 
     private static InlineSockets GetConnectionFactory(IServiceProvider services, object? key) =>
         services.GetRequiredService<InlineSockets>();
@@ -97,9 +98,9 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
     private static void EnableKeepAlive(Socket socket)
     {
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        SetTcpOption(SocketOptionName.TcpKeepAliveTime, Defaults.KeepAliveTimeSeconds);
-        SetTcpOption(SocketOptionName.TcpKeepAliveInterval, Defaults.KeepAliveIntervalSeconds);
-        SetTcpOption(SocketOptionName.TcpKeepAliveRetryCount, Defaults.KeepAliveRetryCount);
+        SetTcpOption(SocketOptionName.TcpKeepAliveTime, OrleansDefaults.KeepAliveTimeSeconds);
+        SetTcpOption(SocketOptionName.TcpKeepAliveInterval, OrleansDefaults.KeepAliveIntervalSeconds);
+        SetTcpOption(SocketOptionName.TcpKeepAliveRetryCount, OrleansDefaults.KeepAliveRetryCount);
 
         void SetTcpOption(SocketOptionName name, int value) =>
             socket.SetSocketOption(SocketOptionLevel.Tcp, name, value);

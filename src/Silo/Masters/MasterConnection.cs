@@ -39,34 +39,35 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     public const int MaxMessageBytes = 256 << 10;
 
     /// <summary>
-    /// The maximum number of calls that are not answered yet. Further calls fail. If they arrive anyway, the connection
-    /// ends.
+    /// The maximum number of calls that are not answered yet. The calling end fails further calls without sending them.
+    /// If the answering end receives more anyway, it ends the connection.
     /// </summary>
     public const int MaxCalls = 64;
 
-    // The limit of queued messages while a write is under way. If it is exceeded, the other end does not read, and the
-    // connection ends.
+    // The limit of the bytes that wait in _queued while the socket is still sending earlier ones. If it is exceeded,
+    // the other end has stopped reading, and the connection ends.
     private const int MaxQueuedBytes = 4 * MaxMessageBytes;
 
     private const int HeaderBytes = 9;
     private const int NumberOffset = 4;
     private const int KindOffset = 8;
 
-    // Read only once, because the TLS layer may later reset the property to the unencrypted pipe.
+    // The property connection.Transport is read only here, because the TLS layer may later reset it to the pipe that
+    // bypasses the encryption.
     private readonly IDuplexPipe _transport = connection.Transport;
-    private readonly ConcurrentDictionary<int, PendingCall> _calls = new();
-    private readonly Lock _sending = new();
+    private readonly ConcurrentDictionary<int, PendingCall> _pendingCalls = new(); // by the number of the call
+    private readonly Lock _sendLock = new();
 
-    // These four are guarded by _sending.
-    private readonly ArrayBufferWriter<byte> _content = new(); // the content of one message, while it is serialized
-    private ArrayBufferWriter<byte> _queued = new(); // messages for the next write
-    private ArrayBufferWriter<byte> _writing = new(); // messages that are being written
-    private bool _isWriting;
+    // These four are guarded by _sendLock.
+    private readonly ArrayBufferWriter<byte> _serializedContent = new(); // reused for the content of each message
+    private ArrayBufferWriter<byte> _queued = new(); // messages for the next write to the socket
+    private ArrayBufferWriter<byte> _writing = new(); // messages that are being written to the socket
+    private bool _isWriting; // true while WriteQueuedAsync runs
 
     private volatile bool _hasEnded; // set before connection.ConnectionClosed is cancelled
     private int _lastCallNumber; // node scheduler only
-    private int _waitingCalls; // calls without a reply; interlocked
-    private long _waitingSince;
+    private int _pendingCallCount; // calls without a reply; interlocked
+    private long _waitingSince; // the timestamp of the last reply, or of a later call that found no other call pending
 
     /// <summary>The bytes that both ends send first.</summary>
     public static ReadOnlySpan<byte> Magic => "DSM1"u8;
@@ -77,7 +78,7 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     /// <summary>
     /// The timestamp since which calls have waited without any reply; <see langword="null"/> if no call waits.
     /// </summary>
-    public long? WaitingSince => Volatile.Read(ref _waitingCalls) > 0 ? Volatile.Read(ref _waitingSince) : null;
+    public long? WaitingSince => Volatile.Read(ref _pendingCallCount) > 0 ? Volatile.Read(ref _waitingSince) : null;
 
     /// <summary>Calls the other end. Node scheduler only.</summary>
     /// <exception cref="IOException">
@@ -85,7 +86,7 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     /// </exception>
     public Task<TReply> CallAsync<TRequest, TReply>(MasterCall kind, TRequest request)
     {
-        if (Volatile.Read(ref _waitingCalls) >= MaxCalls)
+        if (Volatile.Read(ref _pendingCallCount) >= MaxCalls)
         {
             return Task.FromException<TReply>(
                 new IOException($"{MaxCalls} calls on the connection between the masters wait for replies")
@@ -95,17 +96,17 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
         var call = new PendingCall<TReply>();
         _lastCallNumber++;
         int number = _lastCallNumber;
-        int waitingCalls = Interlocked.Increment(ref _waitingCalls);
-        if (waitingCalls == 1)
+        int pendingCallCount = Interlocked.Increment(ref _pendingCallCount);
+        if (pendingCallCount == 1)
         {
             Volatile.Write(ref _waitingSince, time.GetTimestamp());
         }
 
-        _calls[number] = call;
+        _pendingCalls[number] = call;
         Send(number, kind, request);
         if (!IsOpen)
         {
-            FailPendingCalls(); // the reader may have ended before this call was added
+            FailPendingCalls(); // ReadRepliesAsync may have failed the pending calls before this one was added
         }
 
         return call.Task;
@@ -150,26 +151,26 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
 
             Task answering = call.Kind switch
             {
-                MasterCall.Replicate => Replicate(getNode(), call.Number, call.Content),
-                MasterCall.Confirm => Confirm(getNode(), call.Number, call.Content),
+                MasterCall.Replicate => AnswerReplicateAsync(getNode(), call.Number, call.Content),
+                MasterCall.Confirm => AnswerConfirmAsync(getNode(), call.Number, call.Content),
                 _ => throw new InvalidDataException($"unknown call {call.Kind}"),
             };
             AbortOnFailure(answering);
         }
 
-        Task Replicate(Node node, int number, ReadOnlySequence<byte> content)
+        Task AnswerReplicateAsync(Node node, int number, ReadOnlySequence<byte> content)
         {
             ReplicateRequest request = serializer.Deserialize<ReplicateRequest>(content)!;
-            return node.ReplicateAsync(request, reply => Answer(number, MasterCall.Replicate, reply));
+            return node.ReplicateAsync(request, reply => SendReply(number, MasterCall.Replicate, reply));
         }
 
-        Task Confirm(Node node, int number, ReadOnlySequence<byte> content)
+        Task AnswerConfirmAsync(Node node, int number, ReadOnlySequence<byte> content)
         {
             ConfirmRequest request = serializer.Deserialize<ConfirmRequest>(content)!;
-            return node.ConfirmEpochAsync(request, reply => Answer(number, MasterCall.Confirm, reply));
+            return node.ConfirmEpochAsync(request, reply => SendReply(number, MasterCall.Confirm, reply));
         }
 
-        void Answer<T>(int number, MasterCall kind, T reply)
+        void SendReply<T>(int number, MasterCall kind, T reply)
         {
             Interlocked.Decrement(ref unansweredCalls);
             Send(number, kind, reply);
@@ -179,7 +180,8 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     /// <summary>Ends the connection.</summary>
     public void Abort(string reason) => connection.Abort(new ConnectionAbortedException(reason));
 
-    // The connection cannot carry an exception. The caller repeats the call as a grain call, which reports the error.
+    // Ends the connection if the node fails to answer a call, because a reply cannot carry an exception. The caller
+    // then repeats the call as a grain call, which reports the error.
     private void AbortOnFailure(Task answering) =>
         answering.ContinueWith(
             failed => Abort($"the node could not answer: {failed.Exception?.InnerException?.Message ?? "it stops"}"),
@@ -190,16 +192,16 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
 
     private void HandleReply(Message reply)
     {
-        if (!_calls.TryGetValue(reply.Number, out PendingCall? call))
+        if (!_pendingCalls.TryGetValue(reply.Number, out PendingCall? call))
         {
             return;
         }
 
         // Deserialize before removing the call. If this throws, the connection ends and fails the call.
         call.Deserialize(serializer, reply.Content);
-        _calls.TryRemove(reply.Number, out _);
+        _pendingCalls.TryRemove(reply.Number, out _);
         Volatile.Write(ref _waitingSince, time.GetTimestamp());
-        Interlocked.Decrement(ref _waitingCalls);
+        Interlocked.Decrement(ref _pendingCallCount);
         call.Complete();
     }
 
@@ -207,7 +209,7 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     {
         bool isFull;
         bool wasWriting;
-        lock (_sending)
+        lock (_sendLock)
         {
             isFull = _queued.WrittenCount > MaxQueuedBytes;
             wasWriting = _isWriting;
@@ -230,15 +232,15 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
 
     private void Enqueue<T>(int number, MasterCall kind, T message)
     {
-        _content.ResetWrittenCount();
-        serializer.Serialize(message, _content);
-        int lengthOfRest = HeaderBytes - sizeof(int) + _content.WrittenCount;
+        _serializedContent.ResetWrittenCount();
+        serializer.Serialize(message, _serializedContent);
+        int lengthOfRest = HeaderBytes - sizeof(int) + _serializedContent.WrittenCount;
         Span<byte> header = _queued.GetSpan(HeaderBytes);
         BinaryPrimitives.WriteInt32LittleEndian(header, lengthOfRest);
         BinaryPrimitives.WriteInt32LittleEndian(header[NumberOffset..], number);
         header[KindOffset] = (byte)kind;
         _queued.Advance(HeaderBytes);
-        _queued.Write(_content.WrittenSpan);
+        _queued.Write(_serializedContent.WrittenSpan);
     }
 
     // Writes all messages, also those that are added meanwhile.
@@ -260,9 +262,11 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
         }
     }
 
+    // Swaps the two buffers, and returns the messages to write next. If there are none, it also clears _isWriting, so
+    // that the next Send starts WriteQueuedAsync again.
     private ReadOnlyMemory<byte> TakeQueued()
     {
-        lock (_sending)
+        lock (_sendLock)
         {
             (_writing, _queued) = (_queued, _writing);
             _queued.ResetWrittenCount();
@@ -322,9 +326,9 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
 
     private void FailPendingCalls()
     {
-        foreach (int number in _calls.Keys)
+        foreach (int number in _pendingCalls.Keys)
         {
-            if (_calls.TryRemove(number, out PendingCall? call))
+            if (_pendingCalls.TryRemove(number, out PendingCall? call))
             {
                 call.Fail();
             }
@@ -342,26 +346,27 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
         public abstract void Fail();
     }
 
-    // Continuations run on the reader's thread. If the node is idle, that thread also runs the node's task that awaits
-    // the reply, which saves a thread switch.
+    // The call's continuations run on the thread that reads the connection. Complete lends that thread to the node's
+    // scheduler: if the node is idle, the thread itself runs the node's task that awaits the reply. That saves a thread
+    // switch.
     private sealed class PendingCall<T> : PendingCall
     {
-        private readonly TaskCompletionSource<T> _reply = new();
-        private T? _content;
+        private readonly TaskCompletionSource<T> _completion = new();
+        private T? _deserializedReply;
 
-        public Task<T> Task => _reply.Task;
+        public Task<T> Task => _completion.Task;
 
         public override void Deserialize(Serializer serializer, ReadOnlySequence<byte> content) =>
-            _content = serializer.Deserialize<T>(content);
+            _deserializedReply = serializer.Deserialize<T>(content);
 
         public override void Complete()
         {
-            bool wasLent = NodeScheduler.LendThread();
-            _reply.TrySetResult(_content!);
-            NodeScheduler.LendThread(wasLent);
+            bool wasLent = NodeScheduler.LendThread(isLent: true);
+            _completion.TrySetResult(_deserializedReply!);
+            NodeScheduler.LendThread(isLent: wasLent); // restores the previous setting
         }
 
         public override void Fail() =>
-            _reply.TrySetException(new IOException("the connection between the masters has ended"));
+            _completion.TrySetException(new IOException("the connection between the masters has ended"));
     }
 }

@@ -19,34 +19,38 @@ namespace Diststore.Silo.Masters;
 internal sealed partial class MasterTransport : ITransport, IDisposable
 {
     /// <summary>
-    /// Longer batches are sent as grain calls. Otherwise they would block the socket thread of the other master.
+    /// Longer batches are sent as grain calls. The other master handles a message of the connection on the thread that
+    /// serves its sockets, and a long batch would block that thread.
     /// </summary>
     private const int MaxBatchBytes = 64 << 10;
 
-    private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan ReconnectPause = TimeSpan.FromSeconds(5);
 
-    private readonly GrainTransport _grains;
+    private readonly GrainTransport _grainTransport;
     private readonly ClusterMembers _members;
     private readonly Serializer _serializer;
     private readonly TimeProvider _time;
 
-    // The time to wait for a reply on the connection. A grain call then gets the rest of the caller's time.
-    private readonly TimeSpan _directTimeout;
+    // The time to wait for a reply on the connection: half of the caller's timeout. The other half is left for
+    // repeating the call as a grain call.
+    private readonly TimeSpan _connectionReplyTimeout;
     private readonly InlineSockets _sockets;
-    private readonly ConnectionDelegate _pipeline; // the handshake, if there is a key, and then UseConnectionAsync
+    private readonly ConnectionDelegate _pipeline; // the handshake, if there is a cluster key, then UseConnectionAsync
     private readonly ILogger<MasterTransport> _logger;
-    private Target? _target;
+    private Target? _otherMaster;
 
-    /// <param name="services">Services with a <see cref="ConnectionGuard"/>, if there is a key.</param>
-    /// <param name="identity">The key of this node, or <see langword="null"/> for none.</param>
+    /// <param name="services">Services with a <see cref="ConnectionGuard"/>, if there is a cluster key.</param>
+    /// <param name="identity">
+    /// The identity of this node in the handshake; <see langword="null"/> without a cluster key.
+    /// </param>
     /// <param name="replyTimeout">The time after which the caller gives up on the other master.</param>
     public MasterTransport(IServiceProvider services, PeerIdentity? identity, TimeSpan replyTimeout)
     {
-        _grains = ActivatorUtilities.CreateInstance<GrainTransport>(services);
+        _grainTransport = ActivatorUtilities.CreateInstance<GrainTransport>(services);
         _members = services.GetRequiredService<ClusterMembers>();
         _serializer = services.GetRequiredService<Serializer>();
         _time = services.GetRequiredService<TimeProvider>();
-        _directTimeout = replyTimeout / 2;
+        _connectionReplyTimeout = replyTimeout / 2;
         _sockets = services.GetRequiredService<InlineSockets>();
         _logger = services.GetRequiredService<ILogger<MasterTransport>>();
         var builder = new ConnectionBuilder(services);
@@ -60,26 +64,29 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     }
 
     /// <inheritdoc/>
-    public IReadOnlyList<string> Members => _grains.Members;
+    public IReadOnlyList<string> Members => _grainTransport.Members;
 
     /// <inheritdoc/>
-    public IRegistry Registry => _grains.Registry;
+    public IRegistry Registry => _grainTransport.Registry;
 
-    /// <summary>Serves connections of masters on the silo port, and passes those of Orleans on.</summary>
+    /// <summary>
+    /// Adds a step to the silo port that serves the connections of a <see cref="MasterTransport"/>. It passes all other
+    /// connections on to Orleans.
+    /// </summary>
     public static void Accept(IConnectionBuilder builder, IServiceProvider services) =>
         builder.Use(next => connection => DispatchAsync(connection, next, services));
 
     /// <inheritdoc/>
-    public IPeer Peer(string node) => _grains.Peer(node);
+    public IPeer Peer(string node) => _grainTransport.Peer(node);
 
     /// <inheritdoc/>
-    public IPeer PeerThrough(string relay, string node) => _grains.PeerThrough(relay, node);
+    public IPeer PeerThrough(string relay, string node) => _grainTransport.PeerThrough(relay, node);
 
     /// <inheritdoc/>
     public Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request)
     {
         long batchBytes = request.Batch?.Entries.Sum(static entry => (long)entry.SizeBytes) ?? 0;
-        if (batchBytes > MaxBatchBytes || FindConnection(master) is not { } connection)
+        if (batchBytes > MaxBatchBytes || GetOrBeginConnection(master) is not { } connection)
         {
             return Peer(master).ReplicateAsync(request);
         }
@@ -93,7 +100,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     /// <inheritdoc/>
     public Task<MasterReply> ConfirmEpochAsync(string master, ConfirmRequest request)
     {
-        if (FindConnection(master) is not { } connection)
+        if (GetOrBeginConnection(master) is not { } connection)
         {
             return Peer(master).ConfirmEpochAsync(request);
         }
@@ -105,13 +112,13 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     }
 
     /// <inheritdoc/>
-    public void Multicast(ReadOnlySpan<byte> datagram) => _grains.Multicast(datagram);
+    public void Multicast(ReadOnlySpan<byte> datagram) => _grainTransport.Multicast(datagram);
 
     /// <inheritdoc/>
-    public void Send(string node, ReadOnlySpan<byte> datagram) => _grains.Send(node, datagram);
+    public void Send(string node, ReadOnlySpan<byte> datagram) => _grainTransport.Send(node, datagram);
 
     /// <inheritdoc/>
-    public void Dispose() => _target?.Close("the node stops");
+    public void Dispose() => _otherMaster?.Close("the node stops");
 
     // The first bytes show whether the connection is from a master or from Orleans.
     private static async Task DispatchAsync(
@@ -136,12 +143,12 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
 
         input.AdvanceTo(read.Buffer.GetPosition(MasterConnection.Magic.Length));
         await connection.Transport.Output.WriteAsync(MasterConnection.Magic.ToArray());
-        var master = new MasterConnection(
+        var masterConnection = new MasterConnection(
             connection,
             services.GetRequiredService<Serializer>(),
             services.GetRequiredService<TimeProvider>()
         );
-        await master.ServeAsync(services.GetRequiredService<Node>);
+        await masterConnection.ServeAsync(services.GetRequiredService<Node>);
     }
 
     private static bool StartsWithMagic(in ReadResult read)
@@ -156,19 +163,21 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         return start.SequenceEqual(MasterConnection.Magic);
     }
 
-    // Repeats a failed call as a grain call, which is safe for both kinds of calls. Otherwise a problem of the
-    // connection alone would remove the other master from the in-sync set.
+    // Calls on the connection. If that fails or times out, repeats the call as a grain call. The other master may
+    // safely get a batch or an epoch confirmation twice. Without the repetition, a problem of the connection alone
+    // would remove the other master from the in-sync set.
     private async Task<T> CallWithFallbackAsync<T>(Func<Task<T>> callDirectly, Func<Task<T>> callGrain)
     {
         Task<T>? directCall = null;
         try
         {
             directCall = callDirectly();
-            return await directCall.WaitAsync(_directTimeout, _time);
+            return await directCall.WaitAsync(_connectionReplyTimeout, _time);
         }
         catch (Exception)
         {
-            // A late reply on the connection still counts. An error comes from the grain call, which names the cause.
+            // If the direct call has only timed out, its late reply is still accepted. If it has failed, the grain call
+            // decides, and its exception names the cause. directCall is null if callDirectly threw at once.
             Task<T> grainCall = callGrain();
             Task<T> firstCompleted = await Task.WhenAny(directCall ?? grainCall, grainCall);
             if (firstCompleted.IsCompletedSuccessfully)
@@ -181,21 +190,21 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     }
 
     // Returns the open connection. If there is none, returns null and begins to connect in the background.
-    private MasterConnection? FindConnection(string master)
+    private MasterConnection? GetOrBeginConnection(string master)
     {
         if (_members.Current.FindSilo(master) is not { } silo)
         {
             return null;
         }
 
-        if (_target is null || !_target.Silo.Equals(silo))
+        if (_otherMaster is null || !_otherMaster.Silo.Equals(silo))
         {
-            _target?.Close("another node is the other master");
-            _target = new Target(master, silo);
+            _otherMaster?.Close("another node is the other master");
+            _otherMaster = new Target(master, silo);
         }
 
-        MasterConnection? connection = _target.Connection;
-        if (connection?.WaitingSince is { } since && _time.GetElapsedTime(since) >= _directTimeout)
+        MasterConnection? connection = _otherMaster.Connection;
+        if (connection?.WaitingSince is { } since && _time.GetElapsedTime(since) >= _connectionReplyTimeout)
         {
             connection.Abort("the other master does not answer");
         }
@@ -205,12 +214,14 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
             return connection;
         }
 
-        if (ShouldConnect(_target))
+        if (ShouldConnect(_otherMaster))
         {
-            _target.IsConnecting = true;
-            _target.TriedAt = _time.GetTimestamp();
-            Target target = _target;
-            _ = Task.Run(() => ConnectAsync(target)); // replies must not wait for the node's scheduler
+            _otherMaster.IsConnectingOrConnected = true;
+            _otherMaster.LastConnectAttemptAt = _time.GetTimestamp();
+            Target target = _otherMaster;
+
+            // Task.Run leaves the node's scheduler. Otherwise reading each reply would have to wait for it.
+            _ = Task.Run(() => RunConnectionAsync(target));
         }
 
         return null;
@@ -218,21 +229,22 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
 
     private bool ShouldConnect(Target target)
     {
-        if (target.IsConnecting)
+        if (target.IsConnectingOrConnected)
         {
             return false;
         }
 
-        return target.TriedAt is not { } triedAt || _time.GetElapsedTime(triedAt) > RetryPause;
+        return target.LastConnectAttemptAt is not { } attemptedAt || _time.GetElapsedTime(attemptedAt) > ReconnectPause;
     }
 
-    private async Task ConnectAsync(Target target)
+    // Connects to the other master, and reads its replies until the connection ends.
+    private async Task RunConnectionAsync(Target target)
     {
         try
         {
             using var timeout = new CancellationTokenSource(ConnectionGuard.Timeout, _time);
             await using ConnectionContext connection = await _sockets.ConnectAsync(target.Silo.Endpoint, timeout.Token);
-            connection.Features.Set(target);
+            connection.Features.Set(target); // for UseConnectionAsync, the last step of the pipeline
             await _pipeline(connection);
         }
         catch (Exception exception)
@@ -246,7 +258,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         }
         finally
         {
-            target.IsConnecting = false;
+            target.IsConnectingOrConnected = false;
         }
     }
 
@@ -254,11 +266,11 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     {
         Target target = connection.Features.Get<Target>()!;
         await ExchangeMagicAsync(connection.Transport);
-        var master = new MasterConnection(connection, _serializer, _time);
-        if (target.TryOpen(master))
+        var masterConnection = new MasterConnection(connection, _serializer, _time);
+        if (target.TrySetConnection(masterConnection))
         {
             LogConnected(target.Master);
-            await master.ReadRepliesAsync();
+            await masterConnection.ReadRepliesAsync();
         }
     }
 
@@ -285,13 +297,15 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     )]
     private partial void LogFailed(string master, string reason);
 
-    /// <summary>The other master. Thread-safe, except for <see cref="TriedAt"/>.</summary>
+    /// <summary>
+    /// The other master, and the connection to it. Thread-safe, except for <see cref="LastConnectAttemptAt"/>.
+    /// </summary>
     private sealed class Target(string master, SiloAddress silo)
     {
         private readonly Lock _lock = new();
         private volatile MasterConnection? _connection; // written under _lock
         private bool _isClosed; // guarded by _lock
-        private volatile bool _isConnecting;
+        private volatile bool _isConnectingOrConnected;
 
         public string Master => master;
 
@@ -300,17 +314,17 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         public MasterConnection? Connection => _connection;
 
         /// <summary>True if a connection is open or being opened.</summary>
-        public bool IsConnecting
+        public bool IsConnectingOrConnected
         {
-            get => _isConnecting;
-            set => _isConnecting = value;
+            get => _isConnectingOrConnected;
+            set => _isConnectingOrConnected = value;
         }
 
         /// <summary>The timestamp of the last attempt to connect. Node scheduler only.</summary>
-        public long? TriedAt { get; set; }
+        public long? LastConnectAttemptAt { get; set; }
 
         /// <summary>Uses the connection for further calls. Returns false if the target was closed meanwhile.</summary>
-        public bool TryOpen(MasterConnection connection)
+        public bool TrySetConnection(MasterConnection connection)
         {
             lock (_lock)
             {

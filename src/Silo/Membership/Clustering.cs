@@ -20,14 +20,16 @@ internal abstract class Clustering(MetadataClient metadata, Func<string?>? voter
     /// <summary>The nodes that are down, and the names of the voters.</summary>
     public Roster Roster { get; } = new(voterAddress);
 
-    /// <summary>The masters' view.</summary>
+    /// <summary>The storage of the masters' view.</summary>
     protected MetadataViewStorage Views { get; } = new(metadata, TimeProvider.System);
 
-    /// <summary>Starts the voter of this process.</summary>
+    /// <summary>
+    /// Starts the voter of this process. Without <c>Cluster:Join</c>, it is the only voter, and lives in memory.
+    /// </summary>
     /// <param name="settings">The settings.</param>
     /// <param name="loggers">The logs of the voter.</param>
     /// <param name="events">Records connections that the voter refuses; optional.</param>
-    /// <exception cref="ConfigurationException">Its port or its folder cannot be used.</exception>
+    /// <exception cref="ConfigurationException">The voter's port or folder cannot be used.</exception>
     public static async Task<Clustering> OpenAsync(
         SiloSettings settings,
         ILoggerFactory loggers,
@@ -43,7 +45,7 @@ internal abstract class Clustering(MetadataClient metadata, Func<string?>? voter
     }
 
     /// <summary>Waits until membership and view can be read, before the first node starts.</summary>
-    /// <param name="storeId">The store of the first node.</param>
+    /// <param name="storeId">The id of the store of this process' first node.</param>
     /// <param name="onWaiting">Called with each reason for waiting.</param>
     /// <param name="stop">Ends the wait.</param>
     public virtual Task JoinAsync(Guid storeId, Action<string> onWaiting, CancellationToken stop) => Task.CompletedTask;

@@ -5,24 +5,26 @@ using Orleans.Configuration;
 namespace Diststore.Silo.Membership;
 
 /// <summary>
-/// The identity of this silo. Orleans derives a silo's generation from the clock, so a node that once ran with its
-/// clock in the future could not join again. This class also keeps the generation above those in the membership table.
+/// The identity of this silo. A silo's address includes its <em>generation</em>, a number that must rise with each
+/// start at the same endpoint. Orleans derives it from the clock, so a node that once ran with its clock in the future
+/// could not join again. This class also keeps the generation above those in the membership table.
 /// </summary>
 internal sealed class LocalSilo : ILocalSiloDetails
 {
     private readonly Lazy<SiloAddress> _address;
-    private int _highestGeneration;
+    private int _highestFormerGeneration;
 
     public LocalSilo(IOptions<SiloOptions> silo, IOptions<ClusterOptions> cluster, IOptions<EndpointOptions> endpoints)
     {
         Name = silo.Value.SiloName;
         ClusterId = cluster.Value.ClusterId;
         DnsHostName = Dns.GetHostName();
-        EndpointOptions own = endpoints.Value;
-        Endpoint = new IPEndPoint(own.AdvertisedIPAddress!, own.SiloPort);
+        EndpointOptions ownEndpoints = endpoints.Value;
+        Endpoint = new IPEndPoint(ownEndpoints.AdvertisedIPAddress!, ownEndpoints.SiloPort);
         _address = new Lazy<SiloAddress>(CreateAddress);
-        var gatewayEndpoint = new IPEndPoint(Endpoint.Address, own.GatewayPort);
-        GatewayAddress = own.GatewayPort == 0 ? null! : SiloAddress.New(gatewayEndpoint, 0);
+        const int gatewayGeneration = 0; // the address for gateways is the same in every incarnation
+        var gatewayEndpoint = new IPEndPoint(Endpoint.Address, ownEndpoints.GatewayPort);
+        GatewayAddress = ownEndpoints.GatewayPort == 0 ? null! : SiloAddress.New(gatewayEndpoint, gatewayGeneration);
     }
 
     public string Name { get; }
@@ -45,7 +47,7 @@ internal sealed class LocalSilo : ILocalSiloDetails
         await table.InitializeMembershipTableAsync(tryInitTableVersion: true);
         MembershipTableData rows = await table.ReadAllAsync();
         IEnumerable<SiloAddress> addresses = rows.Members.Select(static row => row.Item1.SiloAddress);
-        _highestGeneration = addresses
+        _highestFormerGeneration = addresses
             .Where(address => address.Endpoint.Equals(Endpoint))
             .Select(static address => address.Generation)
             .DefaultIfEmpty()
@@ -55,7 +57,7 @@ internal sealed class LocalSilo : ILocalSiloDetails
     private SiloAddress CreateAddress()
     {
         int fromClock = SiloAddress.AllocateNewGeneration();
-        int fromTable = _highestGeneration == int.MaxValue ? int.MaxValue : _highestGeneration + 1;
+        int fromTable = _highestFormerGeneration == int.MaxValue ? int.MaxValue : _highestFormerGeneration + 1;
         return SiloAddress.New(Endpoint, Math.Max(fromClock, fromTable));
     }
 }

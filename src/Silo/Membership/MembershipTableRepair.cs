@@ -3,10 +3,10 @@ using Diststore.Core.Concurrency;
 namespace Diststore.Silo.Membership;
 
 /// <summary>
-/// Restores the membership table if the voters have lost it together with their disks. Orleans writes the row of a silo
-/// only when it joins, and ignores a table with a lower version than before. So each silo writes its row again. When
-/// all rows are there, one silo raises the version above the former one, and all read the table. No silo has to leave,
-/// and no role moves.
+/// Restores the membership table if the voters have lost it together with their disks. Orleans cannot do that: it
+/// writes the row of a silo only when the silo joins, and ignores a table whose version is lower than the one in its
+/// memory. So each silo writes its row again. When all rows are there, one silo raises the table's version above the
+/// one in its memory, and all silos accept the table again. No silo has to leave, and the masters keep their roles.
 /// </summary>
 internal sealed partial class MembershipTableRepair(
     IMembershipTable table,
@@ -20,25 +20,26 @@ internal sealed partial class MembershipTableRepair(
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(15);
 
     /// <summary>
-    /// The limit of increments by which the repair raises the version. Each start of a silo has added about five.
+    /// The maximum number of writes by which the repair raises the table's version, by one each. Each start of a silo
+    /// has added about five to the lost table's version.
     /// </summary>
     public const int MaxSteps = 1_000_000;
 
-    private static readonly TimeSpan Period = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan CheckPeriod = TimeSpan.FromSeconds(10);
 
     private readonly DateTime _startTime = time.GetUtcNow().UtcDateTime;
     private long _lostAt; // when the loss was detected; 0 if the table is fine
-    private readonly RetryLog _checks = new();
+    private readonly RetryLog _failureLogFilter = new(); // a repeated reason is logged only once
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        using var timer = new PeriodicTimer(Period, time);
+        using var timer = new PeriodicTimer(CheckPeriod, time);
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
             try
             {
                 await CheckAsync().WaitAsync(stoppingToken);
-                if (_checks.OnSuccess())
+                if (_failureLogFilter.OnSuccess())
                 {
                     LogReadable();
                 }
@@ -47,7 +48,7 @@ internal sealed partial class MembershipTableRepair(
             {
                 // The next check tries again.
                 string reason = exception.GetBaseException().Message.Split('\n')[0];
-                if (_checks.OnFailure(reason))
+                if (_failureLogFilter.OnFailure(reason))
                 {
                     LogUnreadable(reason);
                 }
@@ -58,16 +59,18 @@ internal sealed partial class MembershipTableRepair(
     /// <summary>Checks the table once and takes the next step of the repair.</summary>
     internal async Task CheckAsync()
     {
-        MembershipTableData rows = await table.ReadAllAsync();
-        MembershipEntry? ownRow = rows.TryGet(local.SiloAddress)?.Item1;
-        ClusterMembershipSnapshot known = membership.CurrentSnapshot;
+        MembershipTableData stored = await table.ReadAllAsync();
+        MembershipEntry? ownRow = stored.TryGet(local.SiloAddress)?.Item1;
+        ClusterMembershipSnapshot known = membership.CurrentSnapshot; // the membership in Orleans' memory
         bool isActive = known.GetSiloStatus(local.SiloAddress) == SiloStatus.Active;
-        if (!isActive || !IsLost(rows, known))
+        if (!isActive || !IsLost(stored, known))
         {
             _lostAt = 0;
-            if (rows.Version.Version > known.Version.Value)
+
+            // Another silo may have completed the repair. Make Orleans read the newer table now.
+            if (stored.Version.Version > known.Version.Value)
             {
-                await membership.Refresh(new MembershipVersion(rows.Version.Version));
+                await membership.Refresh(new MembershipVersion(stored.Version.Version));
             }
 
             return;
@@ -76,31 +79,32 @@ internal sealed partial class MembershipTableRepair(
         if (_lostAt == 0)
         {
             _lostAt = time.GetTimestamp();
-            LogLost(rows.Version.Version, known.Version.Value);
+            LogLost(stored.Version.Version, known.Version.Value);
         }
 
         if (ownRow is null)
         {
-            // If another silo was faster, the next check tries again.
-            await table.InsertRowAsync(CreateOwnRow(), rows.Version.Next());
+            // If another silo has changed the table since the read, the insert fails, and the next check tries again.
+            await table.InsertRowAsync(CreateOwnRow(), stored.Version.Next());
         }
-        else if (ShouldRaiseVersion(rows, known))
+        else if (ShouldRaiseVersion(stored, known))
         {
             await RaiseVersionAsync(known.Version.Value);
         }
     }
 
-    private static bool IsLost(MembershipTableData rows, ClusterMembershipSnapshot known)
+    private static bool IsLost(MembershipTableData stored, ClusterMembershipSnapshot known)
     {
-        // After a loss, the new table can reach the version of the old one. Then it has other silos, and Orleans
-        // ignores it too.
-        if (rows.Version.Version == known.Version.Value)
+        // After a loss, the new table can happen to reach the version that Orleans has in memory. Orleans ignores such
+        // a table too, because it is not newer. It is recognized by its different active silos.
+        if (stored.Version.Version == known.Version.Value)
         {
-            return !ActiveSilos(known).ToHashSet().SetEquals(ActiveSilos(rows));
+            return !ActiveSilos(known).ToHashSet().SetEquals(ActiveSilos(stored));
         }
 
-        // A newer table without this silo means that the silo was declared dead. Orleans handles that.
-        return rows.Version.Version < known.Version.Value;
+        // A newer table never counts as lost, even if it lacks this silo. That means that the silo was declared dead,
+        // which Orleans handles.
+        return stored.Version.Version < known.Version.Value;
     }
 
     // Creates the same row that Orleans writes when a silo joins.
@@ -112,7 +116,7 @@ internal sealed partial class MembershipTableRepair(
             SiloName = local.Name,
             Status = SiloStatus.Active,
             ProxyPort = local.GatewayAddress?.Endpoint.Port ?? 0,
-            RoleName = nameof(Diststore),
+            RoleName = nameof(Diststore), // the table replaces it with the address of this process' voter
             SuspectTimes = [],
             StartTime = _startTime,
             IAmAliveTime = time.GetUtcNow().UtcDateTime,
@@ -120,7 +124,7 @@ internal sealed partial class MembershipTableRepair(
 
     // The silo with the lowest address raises the version when all live silos have written their rows. After the
     // timeout, any silo may do it.
-    private bool ShouldRaiseVersion(MembershipTableData rows, ClusterMembershipSnapshot known)
+    private bool ShouldRaiseVersion(MembershipTableData stored, ClusterMembershipSnapshot known)
     {
         if (time.GetElapsedTime(_lostAt) > Timeout)
         {
@@ -129,7 +133,7 @@ internal sealed partial class MembershipTableRepair(
 
         SiloAddress[] silos = [.. ActiveSilos(known).Order()];
         bool hasLowestAddress = silos[0].Equals(local.SiloAddress);
-        return hasLowestAddress && silos.All(silo => rows.TryGet(silo) is not null);
+        return hasLowestAddress && silos.All(silo => stored.TryGet(silo) is not null);
     }
 
     private static IEnumerable<SiloAddress> ActiveSilos(ClusterMembershipSnapshot known) =>
@@ -137,36 +141,36 @@ internal sealed partial class MembershipTableRepair(
             .Members.Values.Where(static member => member.Status == SiloStatus.Active)
             .Select(static member => member.SiloAddress);
 
-    private static IEnumerable<SiloAddress> ActiveSilos(MembershipTableData rows)
+    private static IEnumerable<SiloAddress> ActiveSilos(MembershipTableData stored)
     {
-        IEnumerable<MembershipEntry> entries = rows.Members.Select(static row => row.Item1);
+        IEnumerable<MembershipEntry> entries = stored.Members.Select(static row => row.Item1);
         return entries.Where(static row => row.Status == SiloStatus.Active).Select(static row => row.SiloAddress);
     }
 
-    private async Task RaiseVersionAsync(long known)
+    private async Task RaiseVersionAsync(long knownVersion)
     {
         for (int steps = 0; steps < MaxSteps; steps++)
         {
-            MembershipTableData row = await table.ReadRowAsync(local.SiloAddress);
-            if (row.TryGet(local.SiloAddress) is not { } own)
+            MembershipTableData stored = await table.ReadRowAsync(local.SiloAddress);
+            if (stored.TryGet(local.SiloAddress) is not { } ownRow)
             {
                 return; // the table was lost again
             }
 
-            if (row.Version.Version > known)
+            if (stored.Version.Version > knownVersion)
             {
-                await membership.Refresh(new MembershipVersion(row.Version.Version));
-                LogRestored(row.Version.Version);
+                await membership.Refresh(new MembershipVersion(stored.Version.Version));
+                LogRestored(stored.Version.Version);
                 return;
             }
 
             // Writing the row unchanged raises the table's version by one.
-            (MembershipEntry entry, string etag) = own;
-            await table.UpdateRowAsync(entry, etag, row.Version.Next());
+            (MembershipEntry entry, string etag) = ownRow;
+            await table.UpdateRowAsync(entry, etag, stored.Version.Next());
         }
 
         throw new InvalidOperationException(
-            $"the version of the membership table is still not above {known} after {MaxSteps} steps"
+            $"the version of the membership table is still not above {knownVersion} after {MaxSteps} steps"
         );
     }
 

@@ -25,33 +25,37 @@ public sealed class Roster(Func<string?>? voterAddress = null)
         MembershipRow[] rows = _table.Rows;
         return report with { Voters = [.. report.Voters.Select(voter => voter with { Name = NameAt(voter.Address) })] };
 
-        string? NameAt(string address) => rows.LastOrDefault(row => row.Role == address)?.Name;
+        // Orleans' table has no field for a voter's address, so each silo stores it in the field Role of its row. A
+        // node has a row for each incarnation, and the last one is the newest.
+        string? NameAt(string addressOfVoter) => rows.LastOrDefault(row => row.Role == addressOfVoter)?.Name;
     }
 
+    /// <summary>Keeps the membership table that was just read from the voters.</summary>
     internal void OnRead(MembershipDocument table) => _table = table;
 }
 
 /// <summary>
-/// Reads the membership table when a silo has died. Orleans learns that from other silos, and reads the table only
-/// every few seconds. Without this read, the node would be reported as neither live nor down until then.
+/// Reads the membership table when a silo has died, which updates the <see cref="Roster"/>. Orleans learns of the death
+/// from other silos, and reads the table only every few seconds. Until such a read, the dead node would be missing from
+/// Orleans' live nodes, but not yet be among the roster's nodes that are down.
 /// </summary>
 internal sealed class RosterRefresh(IMembershipTable table, IClusterMembershipService membership) : BackgroundService
 {
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        int previousDead = 0;
+        int previousDeadCount = 0;
         IAsyncEnumerable<ClusterMembershipSnapshot> updates = membership.MembershipUpdates;
         await foreach (ClusterMembershipSnapshot snapshot in updates.WithCancellation(stoppingToken))
         {
-            int dead = snapshot.Members.Values.Count(static member => member.Status == SiloStatus.Dead);
-            if (dead > previousDead)
+            int deadCount = snapshot.Members.Values.Count(static member => member.Status == SiloStatus.Dead);
+            if (deadCount > previousDeadCount)
             {
                 // The read updates the roster. If it fails, MembershipTableRepair reads the table again and logs why.
                 Task reading = table.ReadAllAsync(stoppingToken);
                 await reading.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
-            previousDead = dead;
+            previousDeadCount = deadCount;
         }
     }
 }

@@ -17,10 +17,12 @@ namespace Diststore.Silo.Membership;
 internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings settings)
     : Clustering(voter.Metadata, () => voter.Report.Own ?? $"{settings.Voter.Endpoint}")
 {
-    // BeginWith writes this file, and the next successful start deletes it.
-    private const string FirstViewName = "first-view.json";
+    // This file holds the first view of a restored cluster. A restore writes it. The node's next successful start
+    // stores the view at the voters, and deletes the file.
+    private const string FirstViewFileName = "first-view.json";
 
-    // Masters report that they are alive, and store the committed position, at least once in this time.
+    // The time for which a restored node observes whether the former masters still run. Running masters report that
+    // they are alive, and the committed position is stored, at least once in this time.
     private static readonly TimeSpan ObservationTime =
         DiststoreGrainsExtensions.AliveReportPeriod + TimeSpan.FromSeconds(2);
 
@@ -39,8 +41,8 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     }
 
     /// <summary>
-    /// Makes the next start of this node replace the masters' view. That cannot be done now, because it needs a
-    /// majority of the voters, and all nodes are stopped.
+    /// Saves the first view after a restore in a file, so that the next start of this node replaces the masters' view
+    /// with it. That cannot be done now, because it needs a majority of the voters, and all nodes are stopped.
     /// </summary>
     public static void BeginWith(MasterView view, SiloSettings settings)
     {
@@ -48,17 +50,19 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         OwnerImpersonation.Run(settings.DataPath, () =>
         {
             Directory.CreateDirectory(settings.VoterPath);
-            string file = Path.Combine(settings.VoterPath, FirstViewName);
+            string file = Path.Combine(settings.VoterPath, FirstViewFileName);
 
-            // If this node has refused the last restore, its error has told the operator about the newer data. So a
-            // repeated restore may replace that view.
-            Guid knownTag = File.Exists(file) ? Read(file).Refused : Guid.Empty;
-            if (knownTag == Guid.Empty)
+            // Find the tag of the stored view that the restore may replace. A tag is a random id of the view's stored
+            // content. A start after an earlier restore may have refused to replace a view with newer data, and told
+            // the operator so. The operator has now repeated the restore, so that view may be replaced. Otherwise it is
+            // the view that this node's voter had when it stopped.
+            Guid replaceableTag = File.Exists(file) ? Read(file).Refused : Guid.Empty;
+            if (replaceableTag == Guid.Empty)
             {
-                knownTag = ReadSavedViewTag(settings.VoterPath);
+                replaceableTag = ReadSavedViewTag(settings.VoterPath);
             }
 
-            Write(file, new FirstView(view, TimeProvider.System.GetUtcNow(), knownTag));
+            Write(file, new FirstView(view, TimeProvider.System.GetUtcNow(), replaceableTag));
             return true; // Run needs a result
         });
     }
@@ -66,15 +70,15 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     public override async Task JoinAsync(Guid storeId, Action<string> onWaiting, CancellationToken stop)
     {
         await voter.JoinAsync(onWaiting, stop);
-        string file = Path.Combine(settings.VoterPath, FirstViewName);
+        string file = Path.Combine(settings.VoterPath, FirstViewFileName);
         if (!File.Exists(file))
         {
             return;
         }
 
-        // The restored store may have been emptied or replaced before this start.
-        FirstView first = Read(file);
-        if (first.View.Primary.StoreId == storeId)
+        // The view applies only to the restored store. The operator may have emptied or replaced it since the restore.
+        FirstView restore = Read(file);
+        if (restore.View.Primary.StoreId == storeId)
         {
             StoredView stored = await Views.ReadAsync();
 
@@ -82,10 +86,10 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
             if (voter.Report.Voters.Length != 1)
             {
                 onWaiting("a backup was restored here, so it looks for newer data on the other nodes");
-                stored = await RefuseNewerDataAsync(first, file, stored, stop);
+                stored = await EnsureNoNewerDataAsync(restore, file, stored, stop);
             }
 
-            if (!await Views.TryReplaceAsync(stored, first.View, committed: null))
+            if (!await Views.TryReplaceAsync(stored, restore.View, committed: null))
             {
                 throw new ConfigurationException(
                     "The masters' view was changed by another node. Start this node again."
@@ -96,45 +100,48 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         File.Delete(file);
     }
 
-    // The other nodes may have kept running while this restored node was stopped. Throws if they have newer data.
-    // Otherwise returns the view that was checked.
-    private async Task<StoredView> RefuseNewerDataAsync(
-        FirstView first,
+    // The other nodes may have kept running while this restored node was stopped. Observes them for ObservationTime,
+    // and throws if they have newer data than the restore. Otherwise returns the stored view that was checked.
+    private async Task<StoredView> EnsureNoNewerDataAsync(
+        FirstView restore,
         string file,
-        StoredView before,
+        StoredView storedBefore,
         CancellationToken stop
     )
     {
-        SignsOfLife signsBefore = await voter.Metadata.GetSignsAsync();
+        SignsOfLife reportsBefore = await voter.Metadata.GetSignsAsync();
         await Task.Delay(ObservationTime, TimeProvider.System, stop);
         MetadataValue metadata = await voter.Metadata.GetAsync();
-        Guid tag = metadata.View.Tag;
+        Guid currentTag = metadata.View.Tag;
         StoredView stored = await Views.ReadAsync();
         if (stored.Committed is null)
         {
+            // The voters know of no committed write, so there is no data to protect.
             return stored;
         }
 
-        if (before.View?.Primary != stored.View?.Primary)
+        if (storedBefore.View?.Primary != stored.View?.Primary)
         {
             throw RecordRefusal($"{stored.View?.Primary.Name} was elected just now");
         }
 
-        if (await FindLiveMasterAsync(signsBefore, stored.View) is { } master)
+        if (await FindLiveMasterAsync(reportsBefore, stored.View) is { } master)
         {
             throw RecordRefusal($"the master {master.Name} runs with its data");
         }
 
-        if (tag != first.Known && stored.Committed.At > first.Restored)
+        // Known is the tag of the view that the restore may replace, and Restored is the time of the restore.
+        if (currentTag != restore.Known && stored.Committed.At > restore.Restored)
         {
             throw RecordRefusal($"its last write is from {stored.Committed.At.UtcDateTime:u}");
         }
 
         return stored;
 
+        // Saves the tag of the view with the newer data for a repeated restore, and returns the error for the operator.
         ConfigurationException RecordRefusal(string reason)
         {
-            Write(file, first with { Refused = tag });
+            Write(file, restore with { Refused = currentTag });
             return new ConfigurationException(
                 $"A backup was restored here, but the cluster has newer data: {reason}. "
                     + "To keep that, run 'diststore restore --empty' here and start this node, which then copies it. "
@@ -146,11 +153,11 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     }
 
     // Replaces the file atomically. Otherwise a power loss could leave a partial file, and the node could not start.
-    private static void Write(string file, FirstView first)
+    private static void Write(string file, FirstView restore)
     {
         using (FileStream next = File.Create(file + ".new"))
         {
-            JsonSerializer.Serialize(next, first, FirstViewJson.Default.FirstView);
+            JsonSerializer.Serialize(next, restore, FirstViewJson.Default.FirstView);
             next.Flush(flushToDisk: true);
         }
 
@@ -174,12 +181,13 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         }
     }
 
-    // A master is alive if it has sent a new report. Times are not compared, because the clocks may be wrong.
-    private async Task<MasterId?> FindLiveMasterAsync(SignsOfLife before, MasterView? view)
+    // Returns an in-sync master that has reported that it is alive since reportsBefore were read. The times in the
+    // reports are not compared with this machine's clock, because the clocks may be wrong.
+    private async Task<MasterId?> FindLiveMasterAsync(SignsOfLife reportsBefore, MasterView? view)
     {
-        SignsOfLife now = await voter.Metadata.GetSignsAsync();
-        SignOfLife[] newReports = [.. now.Latest.Except(before.Latest)];
-        return view?.InSyncSet.FirstOrDefault(master => newReports.Any(sign => sign.StoreId == master.StoreId));
+        SignsOfLife reportsNow = await voter.Metadata.GetSignsAsync();
+        SignOfLife[] newReports = [.. reportsNow.Latest.Except(reportsBefore.Latest)];
+        return view?.InSyncSet.FirstOrDefault(master => newReports.Any(report => report.StoreId == master.StoreId));
     }
 
     public override ValueTask DisposeAsync() => voter.DisposeAsync();

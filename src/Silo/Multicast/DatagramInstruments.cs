@@ -9,11 +9,11 @@ internal sealed class DatagramInstruments : IDisposable
     private readonly Meter _meter;
     private readonly Counter<long> _dropped;
     private readonly Counter<long> _failed;
-    private readonly KeyValuePair<string, object?> _node;
+    private readonly KeyValuePair<string, object?> _nodeTag;
 
     public DatagramInstruments(IMeterFactory meters, string node)
     {
-        _node = NodeMeters.TagOf(node);
+        _nodeTag = NodeMeters.TagOf(node);
         _meter = meters.CreateFor(node, "Diststore.Datagrams");
         _dropped = _meter.CreateCounter<long>(
             "diststore.datagrams.dropped",
@@ -23,13 +23,15 @@ internal sealed class DatagramInstruments : IDisposable
         _failed = _meter.CreateCounter<long>("diststore.datagrams.failed", "{error}", "Socket errors.");
     }
 
+    /// <summary>Counts a received datagram that was dropped. If its sender is known, it was too long.</summary>
     public void Dropped(bool unknownSender)
     {
         var reason = new KeyValuePair<string, object?>("reason", unknownSender ? "unknown-sender" : "too-long");
-        _dropped.Add(1, _node, reason);
+        _dropped.Add(1, _nodeTag, reason);
     }
 
-    public void Failed() => _failed.Add(1, _node);
+    /// <summary>Counts a socket error while sending or receiving.</summary>
+    public void Failed() => _failed.Add(1, _nodeTag);
 
     public void Dispose() => _meter.Dispose();
 }

@@ -8,8 +8,9 @@ namespace Diststore.Silo.Multicast;
 
 /// <summary>
 /// The two UDP sockets of a node. The <em>group</em> socket receives multicast; nodes on one machine share its port.
-/// The <em>own</em> socket sends everything and receives unicast. It has the endpoint of the silo, so the membership
-/// identifies the sender. Datagrams from other endpoints are dropped.
+/// The <em>own</em> socket sends everything and receives unicast. It has the same address and port number as the silo,
+/// so a receiver finds the sender's name in the cluster's membership. Datagrams from endpoints that are not in the
+/// membership are dropped.
 /// </summary>
 internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMembers members, IMeterFactory meters)
     : IDatagrams,
@@ -25,33 +26,33 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
 
     private readonly SocketAddress? _groupAddress = settings.Group?.Serialize();
     private readonly DatagramInstruments _instruments = new(meters, settings.Name);
-    private Socket? _own; // set once by Open
-    private Socket? _group; // set once by Open; null without multicast
+    private Socket? _ownSocket; // set once by Open
+    private Socket? _groupSocket; // set once by Open; null without multicast
     private volatile bool _isDisposed;
 
     /// <summary>Binds the sockets. Datagrams that are sent earlier are lost.</summary>
     public void Open()
     {
-        _own = new Socket(settings.Endpoint.AddressFamily, SocketType.Dgram, ProtocolType.Udp)
+        _ownSocket = new Socket(settings.Endpoint.AddressFamily, SocketType.Dgram, ProtocolType.Udp)
         {
             ReceiveBufferSize = ReceiveBufferBytes,
         };
-        _own.Bind(settings.Endpoint);
+        _ownSocket.Bind(settings.Endpoint);
         if (settings.Group is not null)
         {
-            _own.SetSocketOption(
+            _ownSocket.SetSocketOption(
                 SocketOptionLevel.IP,
                 SocketOptionName.MulticastInterface,
                 settings.Endpoint.Address.GetAddressBytes()
             );
-            _own.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastTimeToLive, MulticastHops);
-            _own.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastLoopback, true);
-            _group = OpenGroup(settings.Group, settings.Endpoint.Address);
+            _ownSocket.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastTimeToLive, MulticastHops);
+            _ownSocket.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastLoopback, true);
+            _groupSocket = OpenGroup(settings.Group, settings.Endpoint.Address);
         }
     }
 
     /// <summary>Opens a socket that receives the group's datagrams on the interface of an IPv4 address.</summary>
-    public static Socket OpenGroup(IPEndPoint group, IPAddress address)
+    public static Socket OpenGroup(IPEndPoint group, IPAddress interfaceAddress)
     {
         var socket = new Socket(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
         try
@@ -59,11 +60,12 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
             socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, true);
             socket.ReceiveBufferSize = ReceiveBufferBytes;
 
-            // Bound to the group address, the socket receives no unicast. Windows does not support that.
+            // If the socket is bound to the group's address, it receives no unicast. Windows cannot bind to a multicast
+            // address, so there it is bound to all addresses.
             IPAddress boundAddress = OperatingSystem.IsWindows() ? IPAddress.Any : group.Address;
             socket.Bind(new IPEndPoint(boundAddress, group.Port));
-            var membership = new MulticastOption(group.Address, address);
-            socket.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.AddMembership, membership);
+            var groupToJoin = new MulticastOption(group.Address, interfaceAddress);
+            socket.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.AddMembership, groupToJoin);
             return socket;
         }
         catch
@@ -73,6 +75,7 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
         }
     }
 
+    /// <summary>Sends a datagram to the multicast group. Without a group, sends it to each other node.</summary>
     public void Multicast(ReadOnlySpan<byte> datagram)
     {
         if (_groupAddress is not null)
@@ -106,14 +109,14 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     public Task ReceiveAsync(DatagramHandler handler, CancellationToken cancellationToken)
     {
         var receivers = new List<Task>();
-        if (_own is not null)
+        if (_ownSocket is not null)
         {
-            receivers.Add(StartReceiving(_own, handler, cancellationToken));
+            receivers.Add(StartReceiving(_ownSocket, handler, cancellationToken));
         }
 
-        if (_group is not null)
+        if (_groupSocket is not null)
         {
-            receivers.Add(StartReceiving(_group, handler, cancellationToken));
+            receivers.Add(StartReceiving(_groupSocket, handler, cancellationToken));
         }
 
         return Task.WhenAll(receivers);
@@ -122,8 +125,8 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     public void Dispose()
     {
         _isDisposed = true;
-        _own?.Dispose();
-        _group?.Dispose();
+        _ownSocket?.Dispose();
+        _groupSocket?.Dispose();
         _instruments.Dispose();
     }
 
@@ -152,7 +155,8 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
 
     private void Receive(Socket socket, DatagramHandler handler, CancellationToken cancellationToken)
     {
-        // The extra byte detects datagrams that are too long. There is no allocation and no exception per datagram.
+        // The socket cuts a datagram to the buffer's size. With one extra byte, a datagram that is too long is still
+        // longer than MaxDatagramBytes after the cut. The loop allocates nothing for a datagram.
         Span<byte> buffer = stackalloc byte[MaxDatagramBytes + 1];
         var from = new SocketAddress(socket.AddressFamily);
         while (!cancellationToken.IsCancellationRequested)
@@ -196,7 +200,7 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     {
         try
         {
-            _own?.SendTo(datagram, SocketFlags.None, endpoint);
+            _ownSocket?.SendTo(datagram, SocketFlags.None, endpoint);
         }
         catch (Exception exception) when (exception is SocketException or ObjectDisposedException)
         {

@@ -12,7 +12,7 @@ internal sealed record HostedNodeSettings
     /// <summary>The node's name.</summary>
     public string Name => Node.Name;
 
-    /// <summary>The name of the cluster. Data of another one is refused.</summary>
+    /// <summary>The name of the cluster (<c>Cluster:Id</c>). The node refuses a store of another cluster.</summary>
     public required string ClusterId { get; init; }
 
     /// <summary>The data directory.</summary>

@@ -34,20 +34,21 @@ internal static class NodeFolders
             return defaultNames;
         }
 
-        StoreState? newest = nodesWithStore.Select(ReadState).MaxBy(static state => state?.View?.Epoch);
-        if (newest?.View is not { } view)
+        StoreState? stateWithNewestView = nodesWithStore.Select(ReadState).MaxBy(static state => state?.View?.Epoch);
+        if (stateWithNewestView?.View is not { } view)
         {
             return defaultNames;
         }
 
-        // The other master is needed even as a learner. It may have joined the in-sync set, so the registry waits for
-        // it.
+        // The other master is needed even if this view names it as a learner. A later view, which no store has, may
+        // have added it to the in-sync set. So the registry waits for its answer before it restores the view.
         List<string> masters = [view.Primary.Name];
         if (view.Other is { } other)
         {
             masters.Add(other.Name);
         }
 
+        // All masters are chosen. Default names fill the remaining places up to "count".
         IEnumerable<string> chosen = masters.Union(defaultNames).Take(Math.Max(count, masters.Count));
 
         // Shorter names come first, so that node-2 is before node-10.

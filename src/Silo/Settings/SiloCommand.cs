@@ -32,7 +32,7 @@ internal enum OfflineAction
     /// <summary>Replaces the data of the cluster with a backup.</summary>
     Restore,
 
-    /// <summary>Starts a new cluster with the data of this node, which the request has to name.</summary>
+    /// <summary>Starts a new cluster with this node's data. As a safeguard, the argument must be its name.</summary>
     Source,
 
     /// <summary>Deletes the store of the node.</summary>
@@ -50,23 +50,29 @@ internal enum OfflineAction
 
 /// <summary>An operation that the process runs instead of its nodes.</summary>
 /// <param name="Action">The operation.</param>
-/// <param name="Argument">The value of its option.</param>
+/// <param name="Argument">
+/// The value of the operation's option, such as the file of <c>--restore</c>; empty if it has none.
+/// </param>
 /// <param name="IsDryRun">Only check and describe what would change.</param>
 internal sealed record OfflineRequest(OfflineAction Action, string Argument, bool IsDryRun = false);
 
 /// <summary>The command line of <c>diststored</c>.</summary>
 internal sealed class SiloCommand : DaemonCommand
 {
-    private readonly Option<string> _nodes;
-    private readonly Option<bool> _dryRun;
-    private readonly Dictionary<OfflineAction, Option> _operations;
+    private readonly Option<string> _nodesOption;
+    private readonly Option<bool> _dryRunOption;
+    private readonly Dictionary<OfflineAction, Option> _operationOptions;
 
     public SiloCommand()
         : base("diststored", "Runs one node of a cluster. For an operation, add its option to the node's command.")
     {
         AddShortForm("--data", "DIRECTORY", "Data:Path");
-        _nodes = AddOption("--nodes", "N", "Run N nodes (1 to 32) in one process, with consecutive names and ports.");
-        _operations = new()
+        _nodesOption = AddOption(
+            "--nodes",
+            "N",
+            "Run N nodes (1 to 32) in one process, with consecutive names and ports."
+        );
+        _operationOptions = new()
         {
             [OfflineAction.Verify] = AddOption("--verify", "FILE", "Read a backup completely and describe it as JSON."),
             [OfflineAction.Restore] = AddOption("--restore", "FILE", "Replace the data of the cluster with a backup."),
@@ -80,24 +86,27 @@ internal sealed class SiloCommand : DaemonCommand
             ),
             [OfflineAction.Forget] = AddOption("--forget", "NODE", "Stop reporting a node that will not come back."),
         };
-        _dryRun = AddFlag("--dry-run", "With --restore, --source or --empty: only check, and say what would change.");
+        _dryRunOption = AddFlag(
+            "--dry-run",
+            "With --restore, --source or --empty: only check, and say what would change."
+        );
     }
 
     /// <summary>Reads the arguments and the settings.</summary>
     /// <exception cref="ConfigurationException">An argument or a setting is unknown or invalid.</exception>
     public StartupOptions Read(ParseResult parsed)
     {
-        IConfiguration arguments = ReadArguments(parsed);
+        IConfiguration commandLineSettings = ReadArguments(parsed);
         OfflineRequest? offline = ReadRequest(parsed);
         if (offline is { Action: OfflineAction.Verify })
         {
             // Reading a backup does not depend on the settings of the node.
-            return new StartupOptions([new SiloSettings()], arguments, offline, Warning: null);
+            return new StartupOptions([new SiloSettings()], commandLineSettings, offline, Warning: null);
         }
 
-        int? count = parsed.GetValue(_nodes) is { } text ? ParseNodes(text) : null;
+        int? nodeCount = parsed.GetValue(_nodesOption) is { } text ? ParseNodeCount(text) : null;
         IConfiguration configuration = ReadConfiguration(parsed);
-        IReadOnlyList<SiloSettings> nodes = SiloSettings.Read(configuration, count);
+        IReadOnlyList<SiloSettings> nodes = SiloSettings.Read(configuration, nodeCount);
         if (ChangesData(offline) && nodes.Count > 1)
         {
             throw new ConfigurationException(
@@ -111,7 +120,7 @@ internal sealed class SiloCommand : DaemonCommand
     private static bool ChangesData(OfflineRequest? request) =>
         request?.Action is OfflineAction.Restore or OfflineAction.Source or OfflineAction.Empty;
 
-    private static int ParseNodes(string text)
+    private static int ParseNodeCount(string text)
     {
         if (!int.TryParse(text, out int count) || count < 1 || count > SiloSettings.MaxNodes)
         {
@@ -123,9 +132,9 @@ internal sealed class SiloCommand : DaemonCommand
 
     private OfflineRequest? ReadRequest(ParseResult parsed)
     {
-        bool isDryRun = parsed.GetValue(_dryRun);
+        bool isDryRun = parsed.GetValue(_dryRunOption);
         OfflineRequest? request = null;
-        foreach ((OfflineAction action, Option option) in _operations)
+        foreach ((OfflineAction action, Option option) in _operationOptions)
         {
             var given = parsed.GetResult(option);
             if (given is null || given.Implicit)
@@ -136,10 +145,11 @@ internal sealed class SiloCommand : DaemonCommand
             if (request is not null)
             {
                 throw new ConfigurationException(
-                    $"{_operations[request.Action].Name} and {option.Name} cannot be combined."
+                    $"{_operationOptions[request.Action].Name} and {option.Name} cannot be combined."
                 );
             }
 
+            // Tokens are the parser's term for the option's values. A flag such as --empty has none.
             string argument = given.Tokens.Count == 1 ? given.Tokens[0].Value : "";
             request = new OfflineRequest(action, argument, isDryRun);
         }

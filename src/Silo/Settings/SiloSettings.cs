@@ -17,7 +17,7 @@ internal sealed record SiloSettings : CommonSettings
     public const int MaxNodes = 32;
 
     private const string DataFolder = "data"; // relative to the working directory
-    private const int FirstTrialRedisPort = 6381; // the default of Redis:Port with --nodes
+    private const int FirstRedisPortOfNodes = 6381; // the default of Redis:Port with --nodes
 
     public override NodeClusterOptions Cluster { get; } = new();
 
@@ -41,7 +41,7 @@ internal sealed record SiloSettings : CommonSettings
     /// <summary>The full path of the data directory.</summary>
     public string DataPath => Path.GetFullPath(Data.Path ?? Path.Combine(DataFolder, Node.Name));
 
-    /// <summary>The key in use, and at most one other that is accepted too.</summary>
+    /// <summary>The cluster keys: first the one that this node uses, then at most one that it only accepts.</summary>
     public IReadOnlyList<string> ClusterKeys => Security.ClusterKey?.Split(',', StringSplitOptions.TrimEntries) ?? [];
 
     /// <summary>The multicast group, or <see langword="null"/> without multicast.</summary>
@@ -53,22 +53,24 @@ internal sealed record SiloSettings : CommonSettings
     /// <summary>The settings of the voter.</summary>
     public VoterOptions Voter => new(new IPEndPoint(Address, Cluster.Port), Cluster.Join, VoterPath, ClusterKeys);
 
-    /// <summary>A warning if the ports inside the cluster are open, or <see langword="null"/>.</summary>
+    /// <summary>A warning if no cluster key protects the ports between the nodes, or <see langword="null"/>.</summary>
     public string? OpenPortsWarning =>
         HasClusterKey
             ? null
             : "there is no Diststore:Security:ClusterKey, "
                 + $"so every program that reaches {Address}:{Silo.Port} can read and change all data.";
 
-    /// <summary>Returns the settings of each node. <paramref name="count"/> is the value of <c>--nodes</c>.</summary>
+    /// <summary>
+    /// Returns the settings of each node. <paramref name="nodeCount"/> is the value of <c>--nodes</c>, if it is given.
+    /// </summary>
     /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
-    public static IReadOnlyList<SiloSettings> Read(IConfiguration configuration, int? count)
+    public static IReadOnlyList<SiloSettings> Read(IConfiguration configuration, int? nodeCount)
     {
         var settings = new SiloSettings();
-        if (count is null)
+        if (nodeCount is null)
         {
             settings.Load(configuration);
-            settings.CheckPorts(nodes: 1);
+            settings.CheckPorts(nodeCount: 1);
             return [settings];
         }
 
@@ -79,17 +81,22 @@ internal sealed record SiloSettings : CommonSettings
             );
         }
 
-        // With --nodes, the Redis ports are open by default. If the HTTP port is set, they stay closed, because a
-        // second process on this machine may use them.
+        // With --nodes, the Redis ports are open by default. If the user has chosen an HTTP port, another process on
+        // this machine probably has the default ports, including those for Redis. So they stay closed then.
         if (configuration["Diststore:Http:Port"] is null)
         {
-            settings.Redis.Port = FirstTrialRedisPort;
-            settings.Redis.CopiesPort = FirstTrialRedisPort + Math.Max(10, count.Value);
+            settings.Redis.Port = FirstRedisPortOfNodes;
+
+            // The nodes' Redis ports are consecutive. Their CopiesPorts follow behind them, at least 10 higher.
+            settings.Redis.CopiesPort = FirstRedisPortOfNodes + Math.Max(10, nodeCount.Value);
         }
 
-        settings.Node.Name = NodeFolders.NameOf(1); // the host name may be invalid
+        // Load validates the name, whose default is the host name and may be invalid. ForNode replaces it anyway.
+        settings.Node.Name = NodeFolders.NameOf(1);
         settings.Load(configuration);
-        string[] names = NodeFolders.Choose(count.Value, name => settings.ForNode(name, index: 0));
+
+        // Choose needs each node's settings only to find its store, so the index, which moves the ports, can be 0.
+        string[] names = NodeFolders.Choose(nodeCount.Value, name => settings.ForNode(name, index: 0));
         if (settings.Cluster.Join.Count > 0 && names.Length > 1)
         {
             throw new ConfigurationException(
@@ -209,7 +216,9 @@ internal sealed record SiloSettings : CommonSettings
             },
         };
 
-    private void CheckPorts(int nodes)
+    // With several nodes, each port setting is the first of nodeCount consecutive ports. Throws if such a range goes
+    // beyond the highest port, or overlaps the range of another setting.
+    private void CheckPorts(int nodeCount)
     {
         List<(string Name, int Port)> ports =
         [
@@ -230,17 +239,19 @@ internal sealed record SiloSettings : CommonSettings
 
         foreach ((string name, int port) in ports)
         {
-            if (port + nodes - 1 > IPEndPoint.MaxPort)
+            if (port + nodeCount - 1 > IPEndPoint.MaxPort)
             {
-                throw new ConfigurationException($"Diststore:{name} is too high for {nodes} nodes: each node adds 1.");
+                throw new ConfigurationException(
+                    $"Diststore:{name} is too high for {nodeCount} nodes: each node adds 1."
+                );
             }
 
             foreach ((string otherName, int otherPort) in ports)
             {
-                bool overlaps = otherName != name && Math.Abs(otherPort - port) < nodes;
+                bool overlaps = otherName != name && Math.Abs(otherPort - port) < nodeCount;
                 if (overlaps)
                 {
-                    string distance = nodes > 1 ? $" by at least {nodes}, the number of nodes" : "";
+                    string distance = nodeCount > 1 ? $" by at least {nodeCount}, the number of nodes" : "";
                     throw new ConfigurationException(
                         $"Diststore:{name} and Diststore:{otherName} must differ{distance}."
                     );

@@ -9,20 +9,20 @@ namespace Diststore.Silo.Voters;
 internal static class HostNames
 {
     /// <summary>
-    /// Refuses a name that resolves to this machine and to others, as the name of a service does. Otherwise each node
-    /// would assume that it is this voter.
+    /// Refuses a name that resolves both to this machine and to others, as the name of a Kubernetes service does.
+    /// Otherwise the node on each of these machines would assume that it is the one voter with that name.
     /// </summary>
     /// <exception cref="ConfigurationException">There is such a name.</exception>
-    public static async Task CheckAsync(IEnumerable<string> listed)
+    public static async Task CheckAsync(IEnumerable<string> hostsWithPorts)
     {
-        IPAddress[] own =
+        IPAddress[] ownAddresses =
         [
             .. NetworkInterface
                 .GetAllNetworkInterfaces()
                 .SelectMany(static adapter => adapter.GetIPProperties().UnicastAddresses)
                 .Select(static unicast => unicast.Address),
         ];
-        IEnumerable<string> hosts = listed.Select(static entry => entry[..entry.LastIndexOf(':')]);
+        IEnumerable<string> hosts = hostsWithPorts.Select(static entry => entry[..entry.LastIndexOf(':')]);
         await Task.WhenAll(hosts.Select(CheckHostAsync));
 
         async Task CheckHostAsync(string host)
@@ -37,7 +37,7 @@ internal static class HostNames
             }
         }
 
-        bool IsLocal(IPAddress address) => IPAddress.IsLoopback(address) || own.Contains(address);
+        bool IsLocal(IPAddress address) => IPAddress.IsLoopback(address) || ownAddresses.Contains(address);
     }
 
     private static async Task<IPAddress[]> ResolveAsync(string host)

@@ -6,8 +6,10 @@ using Diststore.Silo.Membership;
 namespace Diststore.Silo.Voters;
 
 /// <summary>
-/// Stores Orleans' membership table as a document of the cluster metadata. The document's tag is the ETag of the table
-/// and of all rows, because each change of a row changes the table's version anyway.
+/// Stores Orleans' membership table as a document of the cluster metadata. The document's tag, a random id of its
+/// content, is the ETag of the table and of all rows. Rows need no ETags of their own, because each change of a row
+/// changes the table's version anyway. A silo's periodic report that it is alive (<see cref="SignOfLife"/>) does not
+/// change the document: the voters keep these reports in memory.
 /// </summary>
 /// <param name="metadata">The client for the cluster metadata.</param>
 /// <param name="storeId">Returns the id of this node's store.</param>
@@ -20,9 +22,9 @@ public sealed class MetadataMembershipTable(
     Roster? roster = null
 ) : IMembershipTable
 {
-    // The last nodes of a cluster stop without a majority of the voters. Without this limit, Orleans would try to
-    // update their rows until the shutdown timeout.
-    private static readonly TimeSpan SignOffTimeout = TimeSpan.FromSeconds(1);
+    // If the whole cluster stops, its last nodes no longer reach a majority of the voters. Without this limit, Orleans
+    // would try to update their rows until the shutdown timeout.
+    private static readonly TimeSpan CallTimeoutWhileStopping = TimeSpan.FromSeconds(1);
 
     private volatile MembershipTableData? _lastRead;
     private volatile bool _hasLostVoters; // set only while the silo stops
@@ -40,6 +42,7 @@ public sealed class MetadataMembershipTable(
     public Task CleanupDefunctSiloEntries(DateTimeOffset beforeDate) =>
         EditAsync(document =>
         {
+            // The rows of nodes that are down stay, because the cluster reports these nodes to operators.
             MembershipRow[] down = [.. document.FindDown(DateTime.UtcNow)];
             MembershipRow[] remaining = [.. document.Rows.Where(row => !IsDefunct(row))];
             return remaining.Length < document.Rows.Length ? document with { Rows = remaining } : null;
@@ -85,11 +88,13 @@ public sealed class MetadataMembershipTable(
     /// <inheritdoc/>
     public Task<bool> UpdateRow(MembershipEntry entry, string etag, TableVersion tableVersion)
     {
+        // All rows have the table's ETag. If the two differ, the row comes from another version of the table.
         if (etag != tableVersion.VersionEtag)
         {
             return Task.FromResult(false);
         }
 
+        // If a stopping silo cannot reach the voters, report success, so that Orleans goes on with the shutdown.
         return CallWithFallbackAsync(() => WriteAsync(entry, tableVersion, isInsert: false), fallback: true);
     }
 
@@ -97,8 +102,8 @@ public sealed class MetadataMembershipTable(
     public Task UpdateIAmAlive(MembershipEntry entry)
     {
         ArgumentNullException.ThrowIfNull(entry);
-        var sign = new SignOfLife(entry.SiloAddress.ToParsableString(), entry.IAmAliveTime, storeId());
-        return metadata.ReportAliveAsync(sign);
+        var report = new SignOfLife(entry.SiloAddress.ToParsableString(), entry.IAmAliveTime, storeId());
+        return metadata.ReportAliveAsync(report);
     }
 
     // Returns the fallback, if there is one, when the silo is stopping and the voters do not answer in time.
@@ -116,7 +121,7 @@ public sealed class MetadataMembershipTable(
 
         try
         {
-            return await call().WaitAsync(SignOffTimeout, CancellationToken.None);
+            return await call().WaitAsync(CallTimeoutWhileStopping, CancellationToken.None);
         }
         catch (Exception exception) when (exception is TimeoutException or MetadataUnavailableException)
         {
@@ -137,10 +142,10 @@ public sealed class MetadataMembershipTable(
         MetadataDocument stored = (await metadata.GetAsync()).Membership;
         MembershipDocument document = Parse(stored);
         roster?.OnRead(document);
-        SignsOfLife signs = await metadata.GetSignsAsync();
-        Dictionary<string, DateTime> reportTimes = signs.Latest.ToDictionary(
-            static sign => sign.Member,
-            static sign => sign.Time
+        SignsOfLife aliveReports = await metadata.GetSignsAsync();
+        Dictionary<string, DateTime> reportTimes = aliveReports.Latest.ToDictionary(
+            static report => report.Member,
+            static report => report.Time
         );
         string etag = ETagOf(stored);
         return new MembershipTableData(
@@ -155,14 +160,16 @@ public sealed class MetadataMembershipTable(
                 return reportedAt;
             }
 
-            // If no silo has reported, the whole cluster is starting.
+            // If no silo has reported, the whole cluster is starting. The time stored in the row is then the last one.
             if (reportTimes.Count == 0)
             {
                 return row.Alive;
             }
 
-            // The silo may have reported just before the voter started, so it counts as alive at that time.
-            return row.Alive > signs.Since ? row.Alive : signs.Since;
+            // Other silos have reported, but this one has not. A voter loses the reports when it restarts, so this silo
+            // may have reported just before that. It counts as alive at the time at which the voter started.
+            DateTime voterStartedAt = aliveReports.Since;
+            return row.Alive > voterStartedAt ? row.Alive : voterStartedAt;
         }
     }
 
@@ -172,11 +179,13 @@ public sealed class MetadataMembershipTable(
         MembershipDocument document = Parse(stored);
         var row = MembershipRow.Of(entry);
 
-        // Orleans sets Stopping only if a silo ends without an orderly shutdown. Later writes of the row keep the mark.
+        // Orleans sets the status Stopping only if a silo ends without an orderly shutdown. HasFailed records that, and
+        // stays set when a later write of the row changes the status to Dead.
         bool hadFailed = document.Rows.Any(former => former.Silo == row.Silo && former.HasFailed);
         row = row with { HasFailed = hadFailed || row.Status == SiloStatus.Stopping };
 
-        // A silo inserts only its own row, so the voter of this process belongs to that row.
+        // Orleans' field for a role name is used for the address of the silo's voter, so that Roster can show the
+        // voters with their nodes' names. A silo inserts only its own row, so the address is that of this process.
         if (isInsert && roster?.VoterAddress is { } voterAddress)
         {
             row = row with { Role = voterAddress };
@@ -230,20 +239,27 @@ public sealed class MetadataMembershipTable(
 /// <summary>The content of the membership document.</summary>
 internal sealed record MembershipDocument(int Version, MembershipRow[] Rows)
 {
-    /// <summary>The limit of nodes that count as down. Their rows stay in the table, whose size is limited.</summary>
+    /// <summary>
+    /// The maximum number of nodes that count as down. Their rows are never cleaned up while they count, and the size
+    /// of the document is limited.
+    /// </summary>
     public const int MaxDownNodes = 200;
 
     public static readonly MembershipDocument Empty = new(Version: 0, Rows: []);
 
     private static readonly TimeSpan MaxDownTime = TimeSpan.FromDays(1);
 
-    /// <summary>Returns the last row of each node that failed or was declared dead within a day.</summary>
+    /// <summary>
+    /// Returns the last row of each node that has failed or was declared dead within the last day, and has not
+    /// returned. A node has one row for each of its incarnations.
+    /// </summary>
     public IEnumerable<MembershipRow> FindDown(DateTime now)
     {
         // If a process is killed while it joins, its row has the status Joining for ever.
         IEnumerable<MembershipRow> joined = Rows.Where(static row => row.Status != SiloStatus.Joining);
 
-        // The rows are in the order in which they were written. Their times may come from a wrong clock.
+        // The rows are in the order in which they were written, so a node's last row is its newest. They are not sorted
+        // by time, because the times may come from a wrong clock.
         IEnumerable<MembershipRow> lastRowsOfDeadNodes = joined
             .GroupBy(static row => row.Name)
             .Where(static rows => rows.All(static row => row.Status == SiloStatus.Dead))
@@ -251,17 +267,23 @@ internal sealed record MembershipDocument(int Version, MembershipRow[] Rows)
 
         return lastRowsOfDeadNodes
             .Where(row => row.Votes.Length > 0 && now - row.DeadSince < MaxDownTime)
-            .Where(static row => !HasLeftInOrder(row))
+            .Where(static row => !HasShutDownOrderly(row))
             .OrderBy(static row => row.DeadSince)
             .TakeLast(MaxDownNodes);
     }
 
-    // A silo that leaves the cluster votes for its own death.
-    private static bool HasLeftInOrder(MembershipRow row) =>
+    // Returns true if the silo has shut down in an orderly way. Orleans records that as the silo's vote for its own
+    // death. A silo that has failed can have such a vote too, so HasFailed must be false.
+    private static bool HasShutDownOrderly(MembershipRow row) =>
         !row.HasFailed && row.Votes.Any(vote => vote.Silo == row.Silo);
 }
 
-/// <summary>The row of a silo. <c>Role</c> holds the address of its voter.</summary>
+/// <summary>
+/// The row of one incarnation of a silo: Orleans' <see cref="MembershipEntry"/> as it is stored in JSON. <c>Silo</c> is
+/// the silo's address, and <c>Name</c> the node's name. <c>Role</c> holds no role, but the address of the node's voter.
+/// <c>Start</c> and <c>Alive</c> are the times of the silo's start and of its last report that the row has.
+/// <c>Votes</c> are the votes of silos that it is dead; they have nothing to do with the cluster's voters.
+/// </summary>
 internal sealed record MembershipRow(
     string Silo,
     SiloStatus Status,
@@ -276,6 +298,7 @@ internal sealed record MembershipRow(
     SuspectVote[] Votes
 )
 {
+    /// <summary>The last time at which the silo was alive, according to this row alone.</summary>
     public DateTime LastAlive => Alive > Start ? Alive : Start;
 
     /// <summary>True if the silo has ended itself without an orderly shutdown.</summary>
@@ -329,5 +352,5 @@ internal sealed record MembershipRow(
         };
 }
 
-/// <summary>A silo's vote that another one is dead.</summary>
+/// <summary>The vote of <c>Silo</c> that the silo in whose row it stands is dead.</summary>
 internal sealed record SuspectVote(string Silo, DateTime Time);

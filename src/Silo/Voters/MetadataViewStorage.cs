@@ -11,8 +11,8 @@ namespace Diststore.Silo.Voters;
 /// <param name="time">The clock.</param>
 public sealed partial class MetadataViewStorage(MetadataClient metadata, TimeProvider time) : IViewStorage
 {
-    // For this time after a read, storing the same content again needs no call. The read has shown that a majority of
-    // the voters answers.
+    // The registry regularly stores an unchanged view, to check that the storage works. For this time after a read,
+    // that needs no call to the voters, because the read has shown that a majority of them answers.
     private static readonly TimeSpan RecentReadTime = TimeSpan.FromMilliseconds(500);
 
     private volatile LastRead? _lastRead;
@@ -32,18 +32,19 @@ public sealed partial class MetadataViewStorage(MetadataClient metadata, TimePro
     public async Task<bool> TryReplaceAsync(StoredView read, MasterView next, CommittedLog? committed)
     {
         ArgumentNullException.ThrowIfNull(read);
-        var tag = (Guid)read.Tag!;
+        var expectedTag = (Guid)read.Tag!; // a random id of the document's content, for compare-and-swap
 
         // The registry regularly stores an unchanged view, to check that the storage works.
         bool isUnchanged = next == read.View && committed == read.Committed;
-        if (isUnchanged && WasReadRecently(tag))
+        if (isUnchanged && WasReadRecently(expectedTag))
         {
             return true;
         }
 
-        // If a change is sent twice, a refusal does not show whether the first one was done. So check the tag first.
+        // Compare the tags before the change is sent. The client may have to send the change twice, and a refusal of
+        // the second attempt does not show whether the first one was done. A conflict that is found here is certain.
         MetadataDocument stored = await ReadDocumentAsync();
-        if (stored.Tag != tag)
+        if (stored.Tag != expectedTag)
         {
             return false;
         }
@@ -55,7 +56,7 @@ public sealed partial class MetadataViewStorage(MetadataClient metadata, TimePro
 
         var document = new ViewDocument(next, committed);
         byte[] content = JsonSerializer.SerializeToUtf8Bytes(document, ViewJson.Default.ViewDocument);
-        var change = new DocumentChange(Guid.NewGuid(), DocumentKind.View, tag, content);
+        var change = new DocumentChange(Guid.NewGuid(), DocumentKind.View, expectedTag, content);
         ChangeReply reply = await CallVotersAsync(() => metadata.ChangeAsync(change));
         if (reply.Outcome == ChangeOutcome.Unknown)
         {
@@ -76,7 +77,8 @@ public sealed partial class MetadataViewStorage(MetadataClient metadata, TimePro
         return value.View;
     }
 
-    // Translates the exception into one that Orleans can serialize, because callers on other nodes get it too.
+    // Replaces a MetadataUnavailableException with an IOException, which Orleans can serialize. The exception reaches
+    // other nodes through their grain calls to the registry.
     private static async Task<T> CallVotersAsync<T>(Func<Task<T>> call)
     {
         try

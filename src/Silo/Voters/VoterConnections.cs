@@ -19,18 +19,20 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
 
     private readonly IPAddress _ownAddress;
     private readonly SocketConnectionContextFactory? _sockets; // null without a cluster key
-    private readonly ConnectionDelegate? _guardedPipeline; // null without a cluster key
+    private readonly ConnectionDelegate? _guardedPipeline; // handshake, then ProvideStreamAsync; null without a key
     private readonly HttpClient _http;
 
-    // Addresses that closed the last connection without a reply.
-    private readonly ConcurrentDictionary<string, bool> _refusing = [];
+    // The addresses whose voter closed the last connection without a reply. It is a set; the values are unused.
+    private readonly ConcurrentDictionary<string, bool> _closedWithoutReply = [];
 
-    /// <param name="services">Services with a <see cref="ConnectionGuard"/>, if there is a key.</param>
-    /// <param name="own">The address at which the voter of this machine listens.</param>
-    /// <param name="identity">The key of this process, or <see langword="null"/> for none.</param>
-    public VoterConnections(IServiceProvider services, IPAddress own, PeerIdentity? identity)
+    /// <param name="services">Services with a <see cref="ConnectionGuard"/>, if there is a cluster key.</param>
+    /// <param name="ownAddress">The address at which the voter of this machine listens.</param>
+    /// <param name="identity">
+    /// The identity of this process in the handshake; <see langword="null"/> without a cluster key.
+    /// </param>
+    public VoterConnections(IServiceProvider services, IPAddress ownAddress, PeerIdentity? identity)
     {
-        _ownAddress = own;
+        _ownAddress = ownAddress;
         var handler = new SocketsHttpHandler
         {
             ConnectTimeout = ConnectTimeout,
@@ -58,10 +60,10 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     /// closes the connection of a process that sends no handshake.
     /// </summary>
     public IReadOnlyList<string> AddressesRequiringKey =>
-        _guardedPipeline is null ? [.. _refusing.Keys.Order(StringComparer.Ordinal)] : [];
+        _guardedPipeline is null ? [.. _closedWithoutReply.Keys.Order(StringComparer.Ordinal)] : [];
 
     /// <inheritdoc/>
-    public IVoter At(string address) => new RemoteVoter(_http, address, _refusing);
+    public IVoter At(string address) => new RemoteVoter(_http, address, _closedWithoutReply);
 
     /// <inheritdoc/>
     public void Dispose()
@@ -98,7 +100,9 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
         return new NetworkStream(socket, ownsSocket: true);
     }
 
-    // Runs the connection through the pipeline. After the handshake, ProvideStreamAsync hands its stream back.
+    // Connects, and runs the handshake with the cluster key. The handshake is ASP.NET connection middleware, which
+    // returns no stream. So the connection carries a TaskCompletionSource as a feature, and the pipeline's last step,
+    // ProvideStreamAsync, completes it with the stream for the HTTP client.
     private async ValueTask<Stream> ConnectGuardedAsync(
         SocketsHttpConnectionContext context,
         CancellationToken cancellationToken
@@ -143,8 +147,11 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
         }
     }
 
-    private sealed class RemoteVoter(HttpClient http, string address, ConcurrentDictionary<string, bool> refusing)
-        : IVoter
+    private sealed class RemoteVoter(
+        HttpClient http,
+        string address,
+        ConcurrentDictionary<string, bool> closedWithoutReply
+    ) : IVoter
     {
         public Task<VoterInfo> DescribeAsync(Guid asking) => CallAsync<VoterInfo>("describe", new VoterCall(asking));
 
@@ -192,22 +199,23 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
 
         private async Task<HttpResponseMessage> PostAsync(string method, HttpContent content)
         {
-            bool isRefused = false;
+            bool wasClosedWithoutReply = false;
             try
             {
                 return await http.PostAsync($"http://{address}/{method}", content);
             }
             catch (HttpRequestException exception)
             {
-                // Any other error means that the voter has accepted the connection and then closed it.
+                // If the voter was reached, the error means that it has accepted the connection and then closed it.
                 HttpRequestError error = exception.HttpRequestError;
                 bool isUnreachable = error is HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError;
-                isRefused = !isUnreachable;
+                wasClosedWithoutReply = !isUnreachable;
                 throw;
             }
             catch (SocketException exception)
             {
-                // HttpClient does not wrap it if the connection is reset just after it was accepted.
+                // If the connection is reset just after it was accepted, HttpClient throws the bare SocketException.
+                // Callers expect an HttpRequestException.
                 throw new HttpRequestException(HttpRequestError.ConnectionError, exception.Message, exception);
             }
             catch (OperationCanceledException exception)
@@ -217,17 +225,18 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
             }
             finally
             {
-                if (isRefused)
+                if (wasClosedWithoutReply)
                 {
-                    refusing[address] = true;
+                    closedWithoutReply[address] = true;
                 }
                 else
                 {
-                    refusing.TryRemove(address, out _);
+                    closedWithoutReply.TryRemove(address, out _);
                 }
 
-                // Without a key, this can be the thread that serves all sockets. Leave it, because the caller may go on
-                // to build the node's host, which takes seconds.
+                // Socket completions run inline in this process. So without a cluster key, this code can run on the
+                // thread that serves all sockets. Move to the thread pool, because the caller may go on to build the
+                // node's host, which would block all sockets for seconds.
                 if (!Thread.CurrentThread.IsThreadPoolThread)
                 {
                     await Task.Yield();

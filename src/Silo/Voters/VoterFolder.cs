@@ -17,10 +17,10 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
     public const int MaxBytes = 16 << 20;
 
     private const int FileCount = 2;
-    private const int HashLength = 2 * SHA256.HashSizeInBytes;
+    private const int HexHashLength = 2 * SHA256.HashSizeInBytes;
 
     private readonly SafeFileHandle[] _files;
-    private int _current; // the file with the saved state
+    private int _savedFileIndex; // the index in _files of the file that holds Saved
 
     private VoterFolder(SafeFileHandle[] files) => _files = files;
 
@@ -46,9 +46,12 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
             }
 
             FileContent[] contents = [.. files.Select(Read)];
-            int newest = IsNewer(contents[1].State, than: contents[0].State) ? 1 : 0;
-            VoterState? saved = contents[newest].State;
-            if (saved is null && contents.Any(static content => content.Length > HashLength))
+            int newestFileIndex = IsNewer(contents[1].State, than: contents[0].State) ? 1 : 0;
+            VoterState? saved = contents[newestFileIndex].State;
+
+            // A folder without an intact state counts as new only if no file is longer than a hash, so that no file has
+            // any of the JSON. Otherwise a state was lost.
+            if (saved is null && contents.Any(static content => content.Length > HexHashLength))
             {
                 throw new InvalidDataException(
                     $"the files in {path} are damaged. "
@@ -58,7 +61,7 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
 
             return new VoterFolder([.. files])
             {
-                _current = newest,
+                _savedFileIndex = newestFileIndex,
                 Saved = saved,
                 WasDamaged = contents.Any(static content => content.IsDamaged),
             };
@@ -79,14 +82,14 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
         byte[] copy = [.. hash, (byte)'\n', .. content, (byte)'\n'];
         byte[] bytes = [.. copy, .. copy];
 
-        // The current file stays untouched until a write to the other one has succeeded.
-        int next = (_current + 1) % _files.Length;
+        // The file with the saved state stays untouched until a write to the other one has succeeded.
+        int nextFileIndex = (_savedFileIndex + 1) % _files.Length;
         return Task.Run(() =>
         {
-            RandomAccess.Write(_files[next], bytes, 0);
-            RandomAccess.SetLength(_files[next], bytes.Length);
-            RandomAccess.FlushToDisk(_files[next]);
-            _current = next;
+            RandomAccess.Write(_files[nextFileIndex], bytes, 0);
+            RandomAccess.SetLength(_files[nextFileIndex], bytes.Length);
+            RandomAccess.FlushToDisk(_files[nextFileIndex]);
+            _savedFileIndex = nextFileIndex;
             Saved = state;
         });
     }
@@ -101,6 +104,7 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
             return false;
         }
 
+        // Syncs counts how often the voter has written its state to disk.
         return than is null || state.Syncs > than.Syncs;
     }
 
@@ -109,6 +113,8 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
         long length = RandomAccess.GetLength(file);
         byte[] bytes = new byte[Math.Min(length, MaxBytes)];
         int read = RandomAccess.Read(file, bytes, fileOffset: 0);
+
+        // The two copies in a file are equal, so each fills one half.
         int half = read / 2;
         VoterState? first = ParseCopy(bytes[..half]);
         VoterState? second = ParseCopy(bytes[half..read]);
@@ -120,13 +126,13 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
     private static VoterState? ParseCopy(byte[] copy)
     {
         const int lineBreaks = 2;
-        if (copy.Length < HashLength + lineBreaks)
+        if (copy.Length < HexHashLength + lineBreaks)
         {
             return null;
         }
 
-        string storedHash = Encoding.ASCII.GetString(copy, 0, HashLength);
-        ReadOnlySpan<byte> content = copy.AsSpan((HashLength + 1)..^1); // the second line, without its line break
+        string storedHash = Encoding.ASCII.GetString(copy, 0, HexHashLength);
+        ReadOnlySpan<byte> content = copy.AsSpan((HexHashLength + 1)..^1); // the second line, without its line break
         if (storedHash != HashOf(content))
         {
             return null;

@@ -20,7 +20,14 @@ namespace Diststore.Silo.Voters;
 [JsonSerializable(typeof(VoterState))]
 internal sealed partial class VoterJson : JsonSerializerContext;
 
-/// <summary>The arguments of a call to a voter. Each method uses some of them.</summary>
+/// <summary>The arguments of a call to a voter. Each method of <see cref="IVoter"/> uses some of them.</summary>
+/// <param name="Voter">The id of the voter that is asked. For <c>describe</c>, the id of the voter that asks.</param>
+/// <param name="Ballot">The ballot of <c>prepare</c> and <c>accept</c>.</param>
+/// <param name="Value">The cluster metadata to accept.</param>
+/// <param name="Change">The change of the cluster metadata that the voter should propose.</param>
+/// <param name="Alive">A silo's report that it is alive; null to read the reports only.</param>
+/// <param name="Generation">For <c>new</c>: how often an operator has started new cluster metadata.</param>
+/// <param name="Counts">How often each voter has written its state, by its id. It reveals a restored folder.</param>
 internal sealed record VoterCall(
     Guid Voter = default,
     Ballot Ballot = default,

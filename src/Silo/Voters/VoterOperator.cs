@@ -11,7 +11,7 @@ public sealed class VoterOperator : IDisposable
 {
     private const string Usage = "show, new, add HOST..., remove HOST... or replace HOST HOST";
 
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(500);
 
     private readonly ServiceProvider _services;
     private readonly VoterConnections _connections;
@@ -69,7 +69,12 @@ public sealed class VoterOperator : IDisposable
     public Task<string> ForgetAsync(string node) =>
         ExplainFailureAsync(async () =>
         {
-            var table = new MetadataMembershipTable(OpenMetadata(), static () => Guid.Empty, CancellationToken.None);
+            // This process runs no silo, so it has no store id to report, and no silo that could stop.
+            var table = new MetadataMembershipTable(
+                OpenMetadata(),
+                storeId: static () => Guid.Empty,
+                stopping: CancellationToken.None
+            );
             bool wasDown = await table.ForgetAsync(node);
             if (!wasDown)
             {
@@ -103,20 +108,22 @@ public sealed class VoterOperator : IDisposable
 
     private async Task<string> ShowAsync()
     {
-        Dictionary<string, VoterInfo?> listed = await DescribeAsync(_options.Join);
-        VoterSet? voters = NewestVoterSet(listed);
+        Dictionary<string, VoterInfo?> repliesOfJoinList = await DescribeAsync(_options.Join);
+        VoterSet? voters = NewestVoterSet(repliesOfJoinList);
         IEnumerable<string> voterAddresses = voters?.All.Select(static voter => voter.Address) ?? [];
-        Dictionary<string, VoterInfo?> unlisted = await DescribeAsync([.. voterAddresses.Except(listed.Keys)]);
+        Dictionary<string, VoterInfo?> repliesOfOtherVoters = await DescribeAsync(
+            [.. voterAddresses.Except(repliesOfJoinList.Keys)]
+        );
 
         // Several names can resolve to one voter.
-        IEnumerable<ListedVoter> rows = listed
-            .Concat(unlisted)
-            .Select(reply => ToListed(voters, address: reply.Key, info: reply.Value))
+        IEnumerable<ListedVoter> rows = repliesOfJoinList
+            .Concat(repliesOfOtherVoters)
+            .Select(reply => ToOutputRow(voters, address: reply.Key, info: reply.Value))
             .DistinctBy(static voter => voter.Address);
         return JsonSerializer.Serialize(new VoterList(rows), OutputJson.Default.VoterList);
     }
 
-    private static ListedVoter ToListed(VoterSet? voters, string address, VoterInfo? info)
+    private static ListedVoter ToOutputRow(VoterSet? voters, string address, VoterInfo? info)
     {
         VoterId? voter = FindVoter(voters?.All ?? [], address, info);
         string role = RoleOf(voter, voters, info);
@@ -135,7 +142,8 @@ public sealed class VoterOperator : IDisposable
             return "leaving";
         }
 
-        // A process that has lost its state answers with a new id, and does not count yet.
+        // A process that has lost its state answers with a new id. It does not vote until the other voters have
+        // replaced its former id.
         bool hasLostState = info is not null && info.Id != voter.Id;
         return hasLostState ? "waiting" : "voter";
     }
@@ -145,9 +153,12 @@ public sealed class VoterOperator : IDisposable
         voters.FirstOrDefault(voter => voter.Address == address)
         ?? voters.FirstOrDefault(voter => voter.Id == info?.Id);
 
+    // Discards the cluster metadata after a majority of the voters was lost. The nodes of Cluster:Join become the new
+    // voters.
     private async Task StartNewClusterAsync()
     {
-        // A node that was not restarted yet has another list, and would wait for the former voters again.
+        // The operator has put the new voters into Cluster:Join. A node that was not restarted since then still has the
+        // former list, and would wait for the former voters again.
         Dictionary<string, VoterInfo?> replies = await DescribeWhenReadyAsync(_options.Join, HasSameList);
         string[] missing = [.. replies.Keys.Where(address => replies[address] is null)];
         if (missing.Length > 0)
@@ -164,8 +175,12 @@ public sealed class VoterOperator : IDisposable
             );
         }
 
+        // The generation counts how often new cluster metadata was started. A voter obeys only if it is higher than its
+        // own.
         long generation = replies.Values.Max(static info => info!.Generation) + 1;
         await Task.WhenAll(_options.Join.Select(address => _connections.At(address).StartNewClusterAsync(generation)));
+
+        // This read throws unless a majority of the new voters answers.
         await OpenMetadata().GetAsync();
 
         bool HasSameList(VoterInfo info) => info.Listed.ToHashSet().SetEquals(_options.Join);
@@ -182,22 +197,23 @@ public sealed class VoterOperator : IDisposable
     private async Task ReplaceAsync(string[] removed, string[] added)
     {
         MetadataClient metadata = OpenMetadata();
-        MetadataValue value = await metadata.GetAsync();
-        VoterSet current = value.Voters;
+        MetadataValue stored = await metadata.GetAsync();
+        VoterSet current = stored.Voters;
         List<VoterId> leaving = FindLeaving(current, await DescribeAsync(removed));
         Dictionary<string, VoterInfo?> replies = await DescribeWhenReadyAsync(added, isReady: static _ => true);
-        List<VoterId> joining = FindJoining(value, replies);
+        List<VoterId> joining = FindJoining(stored, replies);
 
-        VoterId? same = joining.Find(voter => leaving.Exists(other => other.Id == voter.Id));
-        if (same is not null)
+        VoterId? removedAndAdded = joining.Find(voter => leaving.Exists(other => other.Id == voter.Id));
+        if (removedAndAdded is not null)
         {
             throw new ConfigurationException(
-                $"Nothing was changed: {string.Join(", ", removed)} and {same.Address} are the same voter. "
+                $"Nothing was changed: {string.Join(", ", removed)} and {removedAndAdded.Address} are the same voter. "
                     + "Its address comes from Cluster:Join of its node."
             );
         }
 
-        // If an added address is a voter already under another name, that voter keeps its present address.
+        // An added address may be another name of a voter that stays. DistinctBy then keeps the first entry with that
+        // id, so the voter keeps its present address.
         IEnumerable<VoterId> staying = current.Members.Except(leaving).Where(voter => !IsReplaced(voter));
         VoterId[] next = [.. staying.Concat(joining).DistinctBy(static voter => voter.Id)];
         if (next.Length is not (1 or 3 or 5))
@@ -207,13 +223,15 @@ public sealed class VoterOperator : IDisposable
             );
         }
 
-        ChangeReply reply = await metadata.ChangeAsync(new VotersChange(Guid.NewGuid(), current.Number, next));
+        var change = new VotersChange(Tag: Guid.NewGuid(), Expected: current.Number, Members: next);
+        ChangeReply reply = await metadata.ChangeAsync(change);
         if (reply.Outcome != ChangeOutcome.Done)
         {
             throw new ConfigurationException("The voters have changed meanwhile. Look at them, and try again.");
         }
 
-        // A voter that has lost its disk answers at its address with a new id.
+        // Returns true if a joining voter takes this voter's address. That happens if a voter has lost its disk, and so
+        // answers with a new id.
         bool IsReplaced(VoterId voter) =>
             joining.Exists(other => other.Address == voter.Address && other.Id != voter.Id);
     }
@@ -238,7 +256,7 @@ public sealed class VoterOperator : IDisposable
     }
 
     // Returns the voters at the addresses to add. Throws if one does not answer, or belongs to another cluster.
-    private static List<VoterId> FindJoining(MetadataValue value, Dictionary<string, VoterInfo?> replies)
+    private static List<VoterId> FindJoining(MetadataValue stored, Dictionary<string, VoterInfo?> replies)
     {
         string? silent = replies.Keys.FirstOrDefault(address => replies[address] is null);
         if (silent is not null)
@@ -250,7 +268,10 @@ public sealed class VoterOperator : IDisposable
         foreach (string address in replies.Keys)
         {
             VoterInfo info = replies[address]!;
-            if (info.Register != Guid.Empty && info.Register != value.Register)
+
+            // Register is the random id of the cluster metadata. It is empty for a process that has not joined any
+            // cluster.
+            if (info.Register != Guid.Empty && info.Register != stored.Register)
             {
                 throw new ConfigurationException($"{address} belongs to another cluster. Nothing was changed.");
             }
@@ -261,7 +282,8 @@ public sealed class VoterOperator : IDisposable
         return joining;
     }
 
-    // Waits until all voters answer and are ready, for at most StartTimeout. The result has null for the other voters.
+    // Waits until the voter at each address gives a reply that satisfies isReady, for at most StartTimeout. Returns the
+    // reply of each address, or null for an address that gave no such reply.
     private async Task<Dictionary<string, VoterInfo?>> DescribeWhenReadyAsync(
         IReadOnlyList<string> addresses,
         Func<VoterInfo, bool> isReady
@@ -282,7 +304,7 @@ public sealed class VoterOperator : IDisposable
                 return ready;
             }
 
-            await Task.Delay(Pause, TimeProvider.System);
+            await Task.Delay(RetryPause, TimeProvider.System);
         }
     }
 
@@ -297,6 +319,7 @@ public sealed class VoterOperator : IDisposable
     {
         try
         {
+            // The id of the asking voter is empty, because this process is no voter.
             return await _connections.At(address).DescribeAsync(Guid.Empty).WaitAsync(MetadataClient.AttemptTimeout);
         }
         catch (Exception exception) when (exception is HttpRequestException or TimeoutException or IOException)
@@ -305,6 +328,8 @@ public sealed class VoterOperator : IDisposable
         }
     }
 
+    // Each reply has the newest set of voters that its process knows. Returns the newest of these: that of the latest
+    // generation of the cluster metadata, and within it, that with the highest ballot.
     private static VoterSet? NewestVoterSet(Dictionary<string, VoterInfo?> replies)
     {
         IEnumerable<VoterInfo> answers = replies.Values.OfType<VoterInfo>();

@@ -12,8 +12,8 @@ namespace Diststore.Silo.Voters;
 /// <summary>The addresses of a cluster's voters, and the settings of the voter in this process.</summary>
 /// <param name="Endpoint">The address and port at which this process answers other voters.</param>
 /// <param name="Listed">
-/// The first voters, as <c>host</c> or <c>host:port</c>. The default port is that of this process. All processes have
-/// the same list.
+/// The setting <c>Cluster:Join</c>: the voters with which the cluster began, as <c>host</c> or <c>host:port</c>. The
+/// default port is that of this process. All processes have the same list.
 /// </param>
 /// <param name="Folder">The folder for the state.</param>
 /// <param name="ClusterKeys">The cluster keys; empty for none.</param>
@@ -24,34 +24,35 @@ public sealed record VoterOptions(
     IReadOnlyList<string> ClusterKeys
 )
 {
-    /// <summary>The first voters, as <c>host:port</c>.</summary>
+    /// <summary>The entries of <see cref="Listed"/>, each completed to <c>host:port</c>.</summary>
     public IReadOnlyList<string> Join { get; } = [.. Listed.Select(entry => WithPort(entry, Endpoint))];
 
     /// <summary>Appends the port of this process to a host that has no port.</summary>
     public string WithPort(string entry) => WithPort(entry, Endpoint);
 
-    private static string WithPort(string entry, IPEndPoint own) =>
-        entry.Contains(':', StringComparison.Ordinal) ? entry : $"{entry}:{own.Port}";
+    private static string WithPort(string entry, IPEndPoint ownEndpoint) =>
+        entry.Contains(':', StringComparison.Ordinal) ? entry : $"{entry}:{ownEndpoint.Port}";
 }
 
 /// <summary>
-/// The voter of this process, and its access to the cluster metadata. It outlives the hosts of the node, which need
-/// the membership before they start.
+/// The voter of this process, and its access to the cluster metadata. It is separate from the node's .NET host, which
+/// is replaced when the node restarts, and which needs the membership before it starts. A <em>slot</em> is a member of
+/// the set of voters: an address and the id of the voter there. A process without a slot does not vote.
 /// </summary>
 public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
 {
-    private static readonly TimeSpan RetryPeriod = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan JoinRetryPeriod = TimeSpan.FromMilliseconds(500);
 
-    private static readonly TimeSpan CheckPeriod = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan SlotCheckPeriod = TimeSpan.FromSeconds(30);
 
     private readonly NodeScheduler _scheduler = new();
     private readonly CancellationTokenSource _stop = new();
     private readonly VoterFolder _folder;
-    private readonly WebApplication _app;
-    private readonly VoterConnections _others;
-    private readonly LocalVoter _own;
+    private readonly WebApplication _httpServer;
+    private readonly VoterConnections _otherVoters;
+    private readonly LocalVoter _scheduledVoter; // runs the calls to _voter on _scheduler
     private readonly Voter _voter;
-    private readonly string _address; // where it listens
+    private readonly string _address; // where this process listens for other voters
     private readonly ILogger<VoterProcess> _logger;
     private Task _slotCheck = Task.CompletedTask;
 
@@ -78,8 +79,8 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         }
 
         VoterServer.Listen(builder, options.Endpoint, options.ClusterKeys);
-        _app = builder.Build();
-        _others = new VoterConnections(_app.Services, options.Endpoint.Address, identity);
+        _httpServer = builder.Build();
+        _otherVoters = new VoterConnections(_httpServer.Services, options.Endpoint.Address, identity);
         var voterContext = new VoterContext(
             _address,
             [.. options.Join],
@@ -90,8 +91,8 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
             loggers.CreateLogger<Voter>()
         );
         _voter = new Voter(voterContext, folder.Saved);
-        _own = new LocalVoter(_voter, _scheduler);
-        _app.Run(context => VoterServer.ServeAsync(context, _own));
+        _scheduledVoter = new LocalVoter(_voter, _scheduler);
+        _httpServer.Run(context => VoterServer.ServeAsync(context, _scheduledVoter));
         Metadata = new MetadataClient(this, () => _voter.Addresses, TimeProvider.System);
     }
 
@@ -134,7 +135,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
 
         try
         {
-            await process._app.StartAsync();
+            await process._httpServer.StartAsync();
         }
         catch (IOException exception)
         {
@@ -148,27 +149,28 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until the cluster metadata can be read. If this process is a voter, also waits until it has its slot in
-    /// the voter set.
+    /// Waits until the cluster metadata can be read. If this process is a voter, also waits until its slot has its
+    /// present id and address. Then keeps checking the slot in the background.
     /// </summary>
     /// <param name="onWaiting">Called with each reason for waiting.</param>
     /// <param name="stop">Ends the wait.</param>
     public async Task JoinAsync(Action<string> onWaiting, CancellationToken stop)
     {
         ArgumentNullException.ThrowIfNull(onWaiting);
-        var log = new RetryLog();
-        while (await TakeSlotAsync() is { } problem)
+        var logFilter = new RetryLog();
+        while (await UpdateSlotAsync() is { } problem)
         {
             onWaiting(problem);
-            if (log.OnFailure(problem))
+            if (logFilter.OnFailure(problem))
             {
                 LogWaiting(problem);
             }
 
-            await Task.Delay(RetryPeriod, stop);
+            await Task.Delay(JoinRetryPeriod, stop);
         }
 
-        // If the node's start fails, it calls this method again. The check must not run twice then.
+        // If the node's start fails, the node calls this method again. The periodic check of the slot then runs
+        // already, and must not be started a second time.
         if (_slotCheck.IsCompleted)
         {
             _slotCheck = CheckSlotPeriodicallyAsync();
@@ -176,15 +178,15 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     }
 
     /// <inheritdoc/>
-    public IVoter At(string address) => address == _address ? _own : _others.At(address);
+    public IVoter At(string address) => address == _address ? _scheduledVoter : _otherVoters.At(address);
 
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         await _stop.CancelAsync();
         await _slotCheck;
-        await _app.DisposeAsync();
-        _others.Dispose();
+        await _httpServer.DisposeAsync();
+        _otherVoters.Dispose();
         _folder.Dispose();
         _stop.Dispose();
     }
@@ -192,12 +194,12 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     // Another process may have taken the slot meanwhile, or the voters may have changed.
     private async Task CheckSlotPeriodicallyAsync()
     {
-        using var timer = new PeriodicTimer(CheckPeriod);
+        using var timer = new PeriodicTimer(SlotCheckPeriod);
         try
         {
             while (await timer.WaitForNextTickAsync(_stop.Token))
             {
-                await TakeSlotAsync();
+                await UpdateSlotAsync();
             }
         }
         catch (OperationCanceledException)
@@ -206,23 +208,24 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         }
     }
 
-    // Takes the slot of this process in the voter set, if it has one. Returns the reason if that fails, or else null.
-    private async Task<string?> TakeSlotAsync()
+    // Reads the cluster metadata. If this process has a slot, stores its id and address there, which change if its
+    // folder was lost or it has moved. Returns null on success, and otherwise the reason for the failure.
+    private async Task<string?> UpdateSlotAsync()
     {
         try
         {
-            bool hasSlot = await _own.RunAsync(static voter => voter.JoinAsync());
-            return hasSlot ? null : "the voters are changing";
+            bool isSlotCurrent = await _scheduledVoter.RunAsync(static voter => voter.JoinAsync());
+            return isSlotCurrent ? null : "the voters are changing";
         }
         catch (Exception exception) when (exception is MetadataUnavailableException or IOException)
         {
-            IReadOnlyList<string> refusing = _others.AddressesRequiringKey;
-            if (refusing.Count == 0)
+            IReadOnlyList<string> addressesRequiringKey = _otherVoters.AddressesRequiringKey;
+            if (addressesRequiringKey.Count == 0)
             {
                 return exception.Message;
             }
 
-            return $"{string.Join(", ", refusing)} closed the connection. "
+            return $"{string.Join(", ", addressesRequiringKey)} closed the connection. "
                 + "This node has no cluster key; the others probably have one. "
                 + $"Start it with --key-file FILE, the same as theirs ({exception.Message})";
         }

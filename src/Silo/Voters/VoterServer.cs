@@ -12,7 +12,7 @@ namespace Diststore.Silo.Voters;
 /// </summary>
 internal static class VoterServer
 {
-    /// <summary>The maximum size of a call, in bytes.</summary>
+    /// <summary>The maximum size of the body of a call or of a reply, in bytes.</summary>
     public const int MaxBytes = 4 << 20;
 
     private const int MaxConnections = 2000;
@@ -20,7 +20,8 @@ internal static class VoterServer
     /// <summary>Listens on a port.</summary>
     public static void Listen(WebApplicationBuilder builder, IPEndPoint endpoint, IReadOnlyList<string> clusterKeys)
     {
-        // ASP.NET gets a source that is not exported. Otherwise each call would be a trace of its own.
+        // ASP.NET traces requests with the ActivitySource in its services, and no exporter listens to this one.
+        // Otherwise each call to a voter would be exported as a trace of its own.
         builder.Services.AddSingleton(new ActivitySource("Diststore.Voters"));
         builder.WebHost.UseKestrelCore();
         builder.WebHost.ConfigureKestrel(kestrel =>
@@ -28,7 +29,8 @@ internal static class VoterServer
             kestrel.AddServerHeader = false;
             kestrel.Limits.MaxRequestBodySize = MaxBytes;
 
-            // With a key, ConnectionGuard limits the connections that have not completed the handshake.
+            // With a cluster key, Kestrel needs no limit: ConnectionGuard limits the connections that have not
+            // completed the handshake, and only processes with the key can complete it.
             kestrel.Limits.MaxConcurrentConnections = clusterKeys.Count > 0 ? null : MaxConnections;
             kestrel.Listen(endpoint, listen =>
             {
@@ -44,7 +46,8 @@ internal static class VoterServer
     /// <summary>Serves a request.</summary>
     public static async Task ServeAsync(HttpContext context, IVoter voter)
     {
-        // Without a cluster key, a web page in a browser could call this port. A browser always sends Origin then.
+        // Without a cluster key, a malicious web page could make a browser call this port. Such a request always has
+        // the header Origin, and a call of a node never has it.
         if (context.Request.Headers.Origin.Count > 0)
         {
             context.Response.StatusCode = StatusCodes.Status403Forbidden;
@@ -78,6 +81,7 @@ internal static class VoterServer
         }
     }
 
+    // Returns null if the path is unknown, or the call lacks an argument that the method needs.
     private static async Task<object?> AnswerAsync(IVoter voter, string? path, VoterCall call) =>
         path switch
         {
@@ -98,7 +102,8 @@ internal static class VoterServer
             _ => null,
         };
 
-    // The serializer rejects null members, but not null items of an array.
+    // Returns false for a change of the voters with an empty list or a null in it. The JSON serializer rejects null
+    // properties, but not null items of an array.
     private static bool IsComplete(MetadataChange change)
     {
         if (change is not VotersChange votersChange)

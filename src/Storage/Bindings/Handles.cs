@@ -6,14 +6,16 @@ namespace Diststore.Storage.Bindings;
 /// <summary>Options of the database or of a column family, see <see cref="EngineOptions"/>.</summary>
 internal sealed class DatabaseOptions : IDisposable
 {
-    // The engine needs options before anything else, so this runs before its first call.
+    // Registers how the native library of RocksDB (the engine) is found. This must precede the first native call. It is
+    // here because each use of the engine begins by creating these options.
     static DatabaseOptions() => NativeLibrary.SetDllImportResolver(typeof(Native).Assembly, FindLibrary);
 
     public nint Handle { get; } = Native.rocksdb_options_create();
 
     public void Dispose() => Native.rocksdb_options_destroy(Handle);
 
-    // On musl systems, only the build for musl is published (Directory.Build.targets).
+    // Tries the usual library, and then the one with the suffix "-musl". For systems with the C library musl, such as
+    // Alpine, only the latter is published (Directory.Build.targets).
     private static nint FindLibrary(string name, Assembly assembly, DllImportSearchPath? paths)
     {
         if (NativeLibrary.TryLoad(name, assembly, paths, out nint library))
@@ -63,7 +65,7 @@ internal sealed class EngineReadOptions
     }
 }
 
-/// <summary>Options of writes that are logged but not synced.</summary>
+/// <summary>The default options of writes: a write goes to the write-ahead log, without an fsync.</summary>
 internal sealed class WriteOptions
 {
     public nint Handle { get; } = Native.rocksdb_writeoptions_create();
@@ -122,7 +124,7 @@ internal sealed unsafe class Iterator(RocksDb db, ColumnFamily family, EngineRea
     /// <summary>The key, valid until the next move.</summary>
     public ReadOnlySpan<byte> Key => new(Native.rocksdb_iter_key(_handle, out nuint length), (int)length);
 
-    /// <summary>The value, valid until the next move.</summary>
+    /// <summary>The row that is stored under the key, valid until the next move.</summary>
     public ReadOnlySpan<byte> Row => new(Native.rocksdb_iter_value(_handle, out nuint length), (int)length);
 
     public void Seek(ReadOnlySpan<byte> key)
@@ -139,7 +141,9 @@ internal sealed unsafe class Iterator(RocksDb db, ColumnFamily family, EngineRea
 
     public void Next() => Native.rocksdb_iter_next(_handle);
 
-    /// <summary>Returns the text of the error, which the caller frees, or 0.</summary>
+    /// <summary>
+    /// Returns a pointer to the native text of the error, which the caller frees; 0 if there is no error.
+    /// </summary>
     public nint TakeError()
     {
         nint error = 0;

@@ -1,15 +1,15 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
-// Allows the publisher to compile the calls ahead of time, which shortens the start.
+// Without marshalling at run time, `dotnet publish` can compile the calls ahead of time, which shortens the start.
 [assembly: DisableRuntimeMarshalling]
 
 namespace Diststore.Storage.Bindings;
 
 /// <summary>
-/// Functions of RocksDB's C interface (c.h), with their original names. A library that binds all functions at run time
-/// would dominate the start of a node. <c>error</c> must be 0 before the call, because the engine frees any other
-/// value. After a failure it has a text, which the caller frees.
+/// The functions of RocksDB's C interface (c.h) that the store uses, with their original names. A wrapper library that
+/// binds all functions at run time would take most of a node's start time. A parameter <c>error</c> must be 0 before
+/// the call, because RocksDB frees any other value. After a failure it points to a text, which the caller frees.
 /// </summary>
 internal static unsafe partial class Native
 {

@@ -5,7 +5,7 @@ namespace Diststore.Storage.Bindings;
 /// <summary>An open RocksDB database with its column families. Dispose iterators and snapshots before it.</summary>
 internal sealed unsafe class RocksDb : IDisposable
 {
-    private readonly nint[] _families; // by ColumnFamily
+    private readonly nint[] _families; // native handles, indexed by ColumnFamily
     private readonly EngineReadOptions _readOptions = new EngineReadOptions().SetVerifyChecksums(true);
 
     private RocksDb(nint handle, nint[] families)
@@ -16,7 +16,9 @@ internal sealed unsafe class RocksDb : IDisposable
 
     public nint Handle { get; private set; }
 
-    /// <summary>The engine's sequence number of the last write.</summary>
+    /// <summary>
+    /// RocksDB's own sequence number of its last write. It is unrelated to the sequence of a log position.
+    /// </summary>
     public long Sequence => (long)Native.rocksdb_get_latest_sequence_number(Handle);
 
     /// <summary>Opens a database for writing. Creates the database and its families if necessary.</summary>
@@ -94,7 +96,7 @@ internal sealed unsafe class RocksDb : IDisposable
 
     public Snapshot Snapshot() => new(Handle);
 
-    /// <summary>Writes a batch and syncs it.</summary>
+    /// <summary>Writes a batch and fsyncs the write-ahead log.</summary>
     public void WriteSynced(WriteBatch batch)
     {
         nint options = Native.rocksdb_writeoptions_create();
@@ -121,7 +123,7 @@ internal sealed unsafe class RocksDb : IDisposable
         Handle = 0;
     }
 
-    // The engine copies the options, so they can be freed afterwards.
+    // RocksDB copies the options while it opens the database, so this frees them before it returns.
     private static RocksDb Open(string path, long blockCacheBytes, bool isReadOnly)
     {
         ColumnFamily[] families = Enum.GetValues<ColumnFamily>(); // in the order of their numbers
@@ -130,7 +132,7 @@ internal sealed unsafe class RocksDb : IDisposable
         string[] names = [.. families.Select(EngineOptions.Name)];
         nint[] optionHandles = [.. familyOptions.Select(static options => options.Handle)];
         nint[] familyHandles = new nint[families.Length]; // the engine fills them in
-        const byte ErrorIfLogExists = 0;
+        const byte AllowWalFiles = 0; // the argument failIfLogExists: false
         nint db;
         nint error = 0;
         fixed (nint* optionsStart = optionHandles)
@@ -145,7 +147,7 @@ internal sealed unsafe class RocksDb : IDisposable
                     names,
                     optionsStart,
                     familiesStart,
-                    ErrorIfLogExists,
+                    AllowWalFiles,
                     ref error
                 );
             }
@@ -172,7 +174,9 @@ internal sealed unsafe class RocksDb : IDisposable
 /// <summary>An error of RocksDB.</summary>
 internal sealed class RocksDbException(string message) : Exception(message)
 {
-    /// <summary>Throws if there is an error, and frees its text.</summary>
+    /// <summary>
+    /// Throws if <paramref name="error"/> points to the native text of an error, and frees that text.
+    /// </summary>
     public static void ThrowIf(nint error)
     {
         if (error != 0)

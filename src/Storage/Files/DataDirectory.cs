@@ -7,18 +7,21 @@ namespace Diststore.Storage.Files;
 
 /// <summary>The result of reading the watermark file, which shows whether a store has lost writes.</summary>
 /// <param name="Sequence">
-/// The engine's sequence number that its log must reach. After a power loss this is the last synced write. After a
-/// crash of the process alone, it is the last write that the operating system received.
+/// The number that RocksDB's own count of writes must reach when it has read its write-ahead log. After a reboot this
+/// is the last fsynced write. After a crash of the process alone, it is the last write that the operating system
+/// received.
 /// </param>
 /// <param name="IsManifestCut">
-/// True if the engine's manifest is shorter than it was. It then lacks table files that were written later, and the
-/// engine would delete them.
+/// True if RocksDB's manifest, its list of table files, is shorter than it was. The manifest then lacks the newest
+/// table files, and RocksDB would delete them.
 /// </param>
 public readonly record struct DurableWatermark(long Sequence, bool IsManifestCut);
 
 /// <summary>
-/// The data directory of a store. Adds to the engine's files a lock, the durable watermark of the log, a marker for
-/// damage, and the quarantined stores (<see cref="QuarantineFolders"/>).
+/// The data directory of a store. Adds to the files of RocksDB (the engine) a lock, a file that records damage, the
+/// quarantined stores (<see cref="QuarantineFolders"/>), and the <em>watermark</em>. The watermark is a file that
+/// records how far the engine's write-ahead log (WAL) and manifest were written. The engine alone would not notice that
+/// their ends are lost.
 /// </summary>
 public sealed class DataDirectory : IDisposable
 {
@@ -26,21 +29,23 @@ public sealed class DataDirectory : IDisposable
     private const string WatermarkName = "diststore.mark";
     private const string DamageName = "diststore.damaged";
 
-    // The watermark's file has four numbers and the boot id. Each number is followed by its complement, so that a
-    // changed byte shows.
+    // The watermark file has four numbers: the engine's sequence of the last fsynced write, that of the last write that
+    // the operating system received, the number in the manifest's file name, and the manifest's length. Each is
+    // followed by its complement, so that a changed byte shows. The file ends with the boot id (see BootId).
     private const int NumberBytes = 2 * sizeof(long);
-    private const int SyncedOffset = 0;
-    private const int WrittenOffset = NumberBytes;
+    private const int FsyncedSequenceOffset = 0;
+    private const int WrittenSequenceOffset = NumberBytes;
     private const int ManifestNumberOffset = 2 * NumberBytes;
     private const int ManifestLengthOffset = 3 * NumberBytes;
     private const int BootIdOffset = 4 * NumberBytes;
     private const int WatermarkBytes = BootIdOffset + 16;
 
-    private const int MaxNewLogBytes = 256; // a new store's log has only its identity
+    private const int MaxNewStoreWalBytes = 256; // a new store has written only its identity row
     private const string ManifestPrefix = "MANIFEST-";
 
-    // All files except the lock. The watermark is deleted last: until then the folder is recognized as the remains of a
-    // store.
+    // All files of a store except diststore.lock ("LOCK" and "LOG" are the engine's own lock and text log). They are
+    // deleted and moved in this order. The watermark comes last, so after an interruption the folder is still
+    // recognized as the remains of a store.
     private static readonly string[] StoreFilePatterns =
     [
         "CURRENT",
@@ -58,28 +63,30 @@ public sealed class DataDirectory : IDisposable
         WatermarkName,
     ];
 
-    // Any of these marks a store or its remains. A log or table file alone may belong to another program.
-    private static readonly string[] StoreMarkerFiles = ["CURRENT", LockName, WatermarkName, DamageName];
+    // Any of these files shows that a folder has a store or its remains. A *.log or *.sst file alone may belong to
+    // another program.
+    private static readonly string[] FilesThatProveAStore = ["CURRENT", LockName, WatermarkName, DamageName];
 
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
 
     private readonly string _path;
-    private readonly FileStream _lock;
-    private SafeFileHandle? _watermark;
-    private FileStream? _manifest;
+    private readonly FileStream _lockFile;
+    private SafeFileHandle? _watermarkFile;
+    private FileStream? _manifestFile;
 
     private DataDirectory(string path, FileStream lockFile)
     {
         _path = path;
-        _lock = lockFile;
+        _lockFile = lockFile;
     }
 
     /// <summary>True if the folder has the file <c>CURRENT</c>, the engine's pointer to all its other files.</summary>
     public bool HasStore => File.Exists(Path.Combine(_path, "CURRENT"));
 
     /// <summary>
-    /// True if the folder has store files that may contain data. The engine creates a manifest, then <c>CURRENT</c>,
-    /// then its log. A manifest alone therefore means that the process ended while it created the store.
+    /// True if the folder has a watermark, a table file or a WAL file, even an empty one. A manifest does not count:
+    /// the engine creates it before <c>CURRENT</c> and the WAL, so a manifest alone means that the process ended while
+    /// it created the store.
     /// </summary>
     public bool HasStoreFiles =>
         File.Exists(Path.Combine(_path, WatermarkName))
@@ -87,12 +94,12 @@ public sealed class DataDirectory : IDisposable
         || Directory.EnumerateFiles(_path, "*.log").Any();
 
     /// <summary>
-    /// True if the engine's files have more than a new store has. Such a folder is never the remains of an interrupted
-    /// creation.
+    /// True if the folder has a table file, or a longer WAL than a new store has. Such a folder is never the remains of
+    /// an interrupted creation.
     /// </summary>
     public bool HasData =>
         Directory.EnumerateFiles(_path, "*.sst").Any()
-        || new DirectoryInfo(_path).EnumerateFiles("*.log").Sum(static log => log.Length) > MaxNewLogBytes;
+        || new DirectoryInfo(_path).EnumerateFiles("*.log").Sum(static log => log.Length) > MaxNewStoreWalBytes;
 
     /// <summary>
     /// The length of the engine's manifest as recorded last, in bytes. It grows with each new or deleted table file.
@@ -111,7 +118,7 @@ public sealed class DataDirectory : IDisposable
 
     /// <summary>Returns true if the folder has a store or the remains of one. Changes nothing.</summary>
     public static bool ContainsStore(string path) =>
-        StoreMarkerFiles.Any(name => File.Exists(Path.Combine(path, name)));
+        FilesThatProveAStore.Any(name => File.Exists(Path.Combine(path, name)));
 
     /// <summary>
     /// Creates the folder if necessary and locks it against other processes. If its store is marked for quarantine,
@@ -223,7 +230,7 @@ public sealed class DataDirectory : IDisposable
         }
         catch (IOException e)
         {
-            if (IsHeldByAnother(e))
+            if (IsLockedByAnotherProcess(e))
             {
                 throw StoreOpenException.InUse(path, e);
             }
@@ -265,8 +272,8 @@ public sealed class DataDirectory : IDisposable
     }
 
     /// <summary>
-    /// Compares the engine's files with what was recorded about them. A recorded number that is missing or damaged
-    /// counts as 0, which any store satisfies.
+    /// Reads the watermark, and compares the manifest's length with the recorded one. The caller compares the returned
+    /// sequence with the engine's. A recorded number that is missing or damaged counts as 0, which any store satisfies.
     /// </summary>
     public DurableWatermark ReadWatermark()
     {
@@ -276,17 +283,17 @@ public sealed class DataDirectory : IDisposable
             return default; // power was lost before the first watermark reached the disk
         }
 
-        long synced = ReadNumber(bytes, SyncedOffset);
+        long fsyncedSequence = ReadNumber(bytes, FsyncedSequenceOffset);
         Guid boot = BootId();
         bool isSameBoot = boot != Guid.Empty && new Guid(bytes.AsSpan(BootIdOffset..WatermarkBytes)) == boot;
 
-        // Without a reboot, the operating system still has the writes that were not synced.
-        long written = isSameBoot ? ReadNumber(bytes, WrittenOffset) : 0;
+        // Without a reboot, the operating system still has the writes that were not fsynced.
+        long writtenSequence = isSameBoot ? ReadNumber(bytes, WrittenSequenceOffset) : 0;
         bool isManifestCut =
             FindManifest() is { } manifest
             && NumberOf(manifest) == ReadNumber(bytes, ManifestNumberOffset)
             && manifest.Length < ReadNumber(bytes, ManifestLengthOffset);
-        return new DurableWatermark(Math.Max(synced, written), isManifestCut);
+        return new DurableWatermark(Math.Max(fsyncedSequence, writtenSequence), isManifestCut);
     }
 
     // Returns 0 if the number does not match its complement.
@@ -305,7 +312,7 @@ public sealed class DataDirectory : IDisposable
         {
             return File.Exists(file) ? File.ReadAllBytes(file) : [];
         }
-        catch (IOException e) when (IsHeldByAnother(e))
+        catch (IOException e) when (IsLockedByAnotherProcess(e))
         {
             // The lock file may have been deleted, but a process that writes the store holds the watermark open.
             throw StoreOpenException.InUse(_path, e);
@@ -332,39 +339,44 @@ public sealed class DataDirectory : IDisposable
         return long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : 0;
     }
 
-    /// <summary>Starts a new watermark at the current end of the log.</summary>
+    /// <summary>
+    /// Writes a new watermark with the engine's current sequence, and keeps the file open and locked.
+    /// </summary>
     public void CreateDurableWatermark(long sequence)
     {
-        _watermark = File.OpenHandle(
+        _watermarkFile = File.OpenHandle(
             Path.Combine(_path, WatermarkName),
             FileMode.OpenOrCreate,
             FileAccess.Write,
             FileShare.None
         );
         Span<byte> bytes = stackalloc byte[WatermarkBytes];
-        WriteNumber(bytes[SyncedOffset..], sequence);
-        WriteNumber(bytes[WrittenOffset..], sequence);
+        WriteNumber(bytes[FsyncedSequenceOffset..], sequence);
+        WriteNumber(bytes[WrittenSequenceOffset..], sequence);
         BootId().TryWriteBytes(bytes[BootIdOffset..]);
         if (FindManifest() is { } manifest)
         {
-            _manifest = manifest.Open(FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+            _manifestFile = manifest.Open(FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
             WriteNumber(bytes[ManifestNumberOffset..], NumberOf(manifest));
         }
 
-        RandomAccess.Write(_watermark, bytes, 0);
+        RandomAccess.Write(_watermarkFile, bytes, 0);
         RecordManifestLength();
-        RandomAccess.FlushToDisk(_watermark);
+        RandomAccess.FlushToDisk(_watermarkFile);
     }
 
-    /// <summary>Records the last synced write. Does not sync the watermark, as an older one is also correct.</summary>
+    /// <summary>
+    /// Records the engine's sequence of the last fsynced write. Does not fsync the watermark file: if a power loss
+    /// leaves an older number in it, the WAL still reaches that number.
+    /// </summary>
     public void MarkSynced(long sequence)
     {
-        WriteWatermark(sequence, SyncedOffset);
+        WriteWatermarkField(sequence, FsyncedSequenceOffset);
         RecordManifestLength();
     }
 
-    /// <summary>Records the last write that the operating system received.</summary>
-    public void MarkWritten(long sequence) => WriteWatermark(sequence, WrittenOffset);
+    /// <summary>Records the engine's sequence of the last write that the operating system received.</summary>
+    public void MarkWritten(long sequence) => WriteWatermarkField(sequence, WrittenSequenceOffset);
 
     /// <summary>Unlocks the folder.</summary>
     public void Dispose()
@@ -375,32 +387,33 @@ public sealed class DataDirectory : IDisposable
         }
         catch (IOException)
         {
-            // The disk has failed. An earlier length is also correct, and the folder must be unlocked.
+            // The disk has failed. The length that was recorded earlier is still a valid minimum, and the folder must
+            // be unlocked in any case.
         }
 
-        _manifest?.Dispose();
-        _watermark?.Dispose();
-        _lock.Dispose();
+        _manifestFile?.Dispose();
+        _watermarkFile?.Dispose();
+        _lockFile.Dispose();
     }
 
-    // Syncs the manifest first, because the engine may not have synced its latest record yet. Otherwise, after a power
-    // loss, an intact manifest could be shorter than the recorded length.
+    // Fsyncs the manifest first, because the engine may not have done so for its latest record yet. Otherwise, after a
+    // power loss, an intact manifest could be shorter than the recorded length.
     private void RecordManifestLength()
     {
-        if (_manifest?.Length is { } length && length != ManifestLength)
+        if (_manifestFile?.Length is { } length && length != ManifestLength)
         {
-            RandomAccess.FlushToDisk(_manifest.SafeFileHandle);
-            WriteWatermark(length, ManifestLengthOffset);
+            RandomAccess.FlushToDisk(_manifestFile.SafeFileHandle);
+            WriteWatermarkField(length, ManifestLengthOffset);
             ManifestLength = length;
         }
     }
 
-    // Each of the numbers has one writing thread, and is written in place with one call.
-    private void WriteWatermark(long number, long offset)
+    // Needs no lock: each number of the watermark is written by only one thread, in place and with one system call.
+    private void WriteWatermarkField(long number, long offset)
     {
         Span<byte> bytes = stackalloc byte[NumberBytes];
         WriteNumber(bytes, number);
-        RandomAccess.Write(_watermark!, bytes, offset);
+        RandomAccess.Write(_watermarkFile!, bytes, offset);
     }
 
     private static void WriteNumber(Span<byte> bytes, long number)
@@ -429,9 +442,9 @@ public sealed class DataDirectory : IDisposable
     }
 
     // The codes of a locked file on Linux, macOS and Windows.
-    private static bool IsHeldByAnother(IOException e) => e.HResult is 11 or 35 or unchecked((int)0x80070020);
+    private static bool IsLockedByAnotherProcess(IOException e) => e.HResult is 11 or 35 or unchecked((int)0x80070020);
 
-    // Linux draws a new id at each boot. Other systems give an empty id, so only synced writes are checked there.
+    // Linux draws a new id at each boot. Other systems give an empty id, so only fsynced writes are checked there.
     private static Guid BootId()
     {
         const string BootIdFile = "/proc/sys/kernel/random/boot_id";

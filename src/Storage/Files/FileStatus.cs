@@ -17,7 +17,10 @@ internal readonly partial record struct FileStatus(int User, int Group)
     private const int UserOffset = 20;
     private const int GroupOffset = 24;
 
-    /// <summary>Returns the status of a path. Follows links, unless <paramref name="ofLink"/> is set.</summary>
+    /// <summary>
+    /// Returns the owner and group of a path. If the path is a symbolic link, these are those of its target, or with
+    /// <paramref name="ofLink"/> those of the link itself.
+    /// </summary>
     /// <exception cref="FileNotFoundException">The path does not exist.</exception>
     /// <exception cref="IOException">The status cannot be read.</exception>
     public static FileStatus Of(string path, bool ofLink = false)

@@ -70,12 +70,13 @@ public static partial class OwnerImpersonation
         }
 
         FileStatus owner = StatusOf(existing, ofLink: false);
-        RejectLinks(existing, owner.User);
+        RejectLinksOfOtherUsers(existing, owner.User);
         return owner;
     }
 
-    // Also checks the path of each link's target. The recursion ends, because a path that exists has no cycle of links.
-    private static void RejectLinks(string path, int owner)
+    // Throws if a part of the path is a symbolic link that belongs neither to root nor to `owner`. Checks the path of
+    // each link's target in the same way. The recursion ends, because a path that exists has no cycle of links.
+    private static void RejectLinksOfOtherUsers(string path, int owner)
     {
         for (string? part = path; part is not null; part = Path.GetDirectoryName(part))
         {
@@ -93,7 +94,7 @@ public static partial class OwnerImpersonation
                 );
             }
 
-            RejectLinks(Path.GetFullPath(target, Path.GetDirectoryName(part)!), owner);
+            RejectLinksOfOtherUsers(Path.GetFullPath(target, Path.GetDirectoryName(part)!), owner);
         }
     }
 
@@ -101,11 +102,15 @@ public static partial class OwnerImpersonation
     {
         // Drops root's supplementary groups by a raw system call, because glibc's setgroups would change all threads.
         bool isX64 = RuntimeInformation.ProcessArchitecture == Architecture.X64;
-        int setGroups = isX64 ? SetGroupsOnX64 : SetGroupsOnArm64;
-        bool hasNoGroups = CallSystem(setGroups, first: 0, second: 0) == 0;
-        _ = SetGroup(owner.Group);
-        _ = SetUser(owner.User);
-        if (!hasNoGroups || SetGroup(InvalidId) != owner.Group || SetUser(InvalidId) != owner.User)
+        int setGroupsCallNumber = isX64 ? SetGroupsOnX64 : SetGroupsOnArm64;
+
+        // The call is setgroups(size: 0, list: NULL).
+        bool areGroupsDropped = CallSystem(setGroupsCallNumber, first: 0, second: 0) == 0;
+
+        // These calls report no errors. So the condition below reads the ids back by calling them with InvalidId.
+        _ = SetFileSystemGroup(owner.Group);
+        _ = SetFileSystemUser(owner.User);
+        if (!areGroupsDropped || SetFileSystemGroup(InvalidId) != owner.Group || SetFileSystemUser(InvalidId) != owner.User)
         {
             throw Unusable(
                 path,
@@ -115,7 +120,8 @@ public static partial class OwnerImpersonation
         }
 
         // The owner must be able to read this program. Otherwise loading an assembly would fail in the middle of the
-        // work.
+        // work. This thread now has the owner's permissions, so Exists returns false if the owner cannot reach the
+        // folder.
         if (!Directory.Exists(AppContext.BaseDirectory))
         {
             throw Unusable(
@@ -142,11 +148,11 @@ public static partial class OwnerImpersonation
 
     [LibraryImport("libc", EntryPoint = "setfsuid")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
-    private static partial int SetUser(int user);
+    private static partial int SetFileSystemUser(int user);
 
     [LibraryImport("libc", EntryPoint = "setfsgid")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
-    private static partial int SetGroup(int group);
+    private static partial int SetFileSystemGroup(int group);
 
     [LibraryImport("libc", EntryPoint = "syscall")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]

@@ -4,9 +4,10 @@ namespace Diststore.Storage.Files;
 
 /// <summary>
 /// The quarantined stores of a data directory, each in a folder of its own below <c>kept</c>. To quarantine a store,
-/// <see cref="Mark"/> writes a marker with its description beside it. The next <see cref="DataDirectory.Acquire"/>
-/// moves the store's files. It moves the marker last, and renames it to <c>kept.json</c>. So an interrupted move
-/// continues at the next start, and a folder with a description is complete.
+/// <see cref="Mark"/> writes a marker file into the data directory. The marker contains the store's description. The
+/// next <see cref="DataDirectory.Acquire"/> moves the store's files. It moves the marker last, and renames it to
+/// <c>kept.json</c>. So an interrupted move continues at the next start, and a folder with <c>kept.json</c> is
+/// complete.
 /// </summary>
 /// <param name="dataPath">The data directory.</param>
 public sealed class QuarantineFolders(string dataPath)
@@ -19,9 +20,11 @@ public sealed class QuarantineFolders(string dataPath)
 
     private const string MarkerPrefix = "diststore.keep-"; // followed by the name of the quarantined store
     private const string DescriptionName = "kept.json";
-    private const string TemporaryName = "diststore.keep.dbtmp"; // deleted with the temporary files of the engine
 
-    private readonly string _folder = Path.Combine(dataPath, FolderName);
+    // RocksDB's temporary files also end in .dbtmp, so a leftover of this file is deleted or moved along with them.
+    private const string TemporaryName = "diststore.keep.dbtmp";
+
+    private readonly string _keptFolder = Path.Combine(dataPath, FolderName);
 
     /// <summary>The folder in which a repaired or restored store is written.</summary>
     public string RepairedPath => PathOf("repaired");
@@ -33,13 +36,13 @@ public sealed class QuarantineFolders(string dataPath)
     {
         get
         {
-            if (!Directory.Exists(_folder))
+            if (!Directory.Exists(_keptFolder))
             {
                 return [];
             }
 
             IEnumerable<string> complete = Directory
-                .EnumerateDirectories(_folder)
+                .EnumerateDirectories(_keptFolder)
                 .Where(static folder => File.Exists(Path.Combine(folder, DescriptionName)));
             return [.. complete.Select(static folder => Path.GetFileName(folder)).Order(StringComparer.Ordinal)];
         }
@@ -49,7 +52,7 @@ public sealed class QuarantineFolders(string dataPath)
     public bool IsMarked => FindMarker() is not null;
 
     /// <summary>Returns the folder of a quarantined store.</summary>
-    public string PathOf(string name) => Path.Combine(_folder, name);
+    public string PathOf(string name) => Path.Combine(_keptFolder, name);
 
     /// <summary>Returns the space that a quarantined store occupies, in bytes.</summary>
     public long SizeOf(string name)
@@ -63,7 +66,7 @@ public sealed class QuarantineFolders(string dataPath)
 
     /// <summary>Replaces the description of a quarantined store.</summary>
     public void WriteDescription(string name, string description) =>
-        Write(Path.Combine(PathOf(name), TemporaryName), Path.Combine(PathOf(name), DescriptionName), description);
+        WriteAtomically(Path.Combine(PathOf(name), TemporaryName), Path.Combine(PathOf(name), DescriptionName), description);
 
     /// <summary>Marks the store in the data directory for quarantine, unless it is already marked.</summary>
     /// <param name="at">The time, which becomes the name of the quarantined store.</param>
@@ -82,14 +85,14 @@ public sealed class QuarantineFolders(string dataPath)
             name = $"{time}-{i}";
         }
 
-        Write(Path.Combine(dataPath, TemporaryName), Path.Combine(dataPath, MarkerPrefix + name), description);
+        WriteAtomically(Path.Combine(dataPath, TemporaryName), Path.Combine(dataPath, MarkerPrefix + name), description);
     }
 
     /// <summary>
     /// Marks the store in <see cref="RepairedPath"/> as ready. The next <see cref="DataDirectory.Acquire"/> moves it
     /// into the data directory, if the store there is missing or marked for quarantine.
     /// </summary>
-    public void MarkRepairedReady() => Write(Path.Combine(RepairedPath, TemporaryName), ReadyFile, "");
+    public void MarkRepairedReady() => WriteAtomically(Path.Combine(RepairedPath, TemporaryName), ReadyFile, "");
 
     /// <summary>Deletes the store in <see cref="RepairedPath"/>.</summary>
     public void DiscardRepaired()
@@ -132,7 +135,7 @@ public sealed class QuarantineFolders(string dataPath)
         {
             throw new StoreOpenException(
                 StoreOpenProblem.Unusable,
-                $"the store in {dataPath} has to be quarantined, but {_folder} has {MaxStores} stores already; "
+                $"the store in {dataPath} has to be quarantined, but {_keptFolder} has {MaxStores} stores already; "
                     + "save what you need of them, and remove one"
             );
         }
@@ -142,27 +145,28 @@ public sealed class QuarantineFolders(string dataPath)
     /// Moves a marked store into quarantine, and then a repaired store that is ready into the data directory. The
     /// caller has locked the data directory.
     /// </summary>
-    /// <param name="files">Lists the files of the store in a folder.</param>
+    /// <param name="listStoreFiles">Lists the files of the store in a folder.</param>
     /// <exception cref="StoreOpenException">There are too many quarantined stores.</exception>
-    internal void MoveMarked(Func<string, IEnumerable<string>> files)
+    internal void MoveMarked(Func<string, IEnumerable<string>> listStoreFiles)
     {
         if (FindMarker() is { } marker)
         {
-            MoveToQuarantine(marker, files(dataPath));
+            MoveToQuarantine(marker, listStoreFiles(dataPath));
         }
 
         if (File.Exists(ReadyFile))
         {
-            // CURRENT is moved first, so its absence means that an earlier move was interrupted and must continue.
-            // Otherwise the move begins only if the data directory has no store, because an unmarked store must stay.
+            // RocksDB's file CURRENT is the first one that is moved. So if the repaired store lacks it, an earlier move
+            // was interrupted and must continue. A new move begins only if the data directory has no store. A store
+            // that is still there was not marked for quarantine, and must stay.
             bool wasInterrupted = !File.Exists(Path.Combine(RepairedPath, "CURRENT"));
-            if (wasInterrupted || !files(dataPath).Any())
+            if (wasInterrupted || !listStoreFiles(dataPath).Any())
             {
-                MoveFiles(files(RepairedPath), dataPath);
+                MoveFiles(listStoreFiles(RepairedPath), dataPath);
             }
         }
 
-        DiscardRepaired();
+        DiscardRepaired(); // what is left: an emptied folder, or a store that is unfinished or not used
     }
 
     private void MoveToQuarantine(string marker, IEnumerable<string> files)
@@ -187,7 +191,7 @@ public sealed class QuarantineFolders(string dataPath)
         Directory.Exists(dataPath) ? Directory.EnumerateFiles(dataPath, MarkerPrefix + "*").FirstOrDefault() : null;
 
     // Writes a temporary file and renames it, so that the file is complete or absent, also after a power loss.
-    private static void Write(string temporary, string file, string text)
+    private static void WriteAtomically(string temporary, string file, string text)
     {
         using (var stream = new FileStream(temporary, FileMode.Create, FileAccess.Write))
         {

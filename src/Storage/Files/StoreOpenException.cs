@@ -18,7 +18,7 @@ public enum StoreOpenProblem
     /// <summary>The store is inconsistent, or an earlier process found it damaged.</summary>
     Corrupt = 4,
 
-    /// <summary>The log lacks writes that were synced.</summary>
+    /// <summary>RocksDB's write-ahead log or its manifest is shorter than it was, so writes are missing.</summary>
     Truncated = 5,
 
     /// <summary>The disk is full. The store can be opened when there is space again.</summary>

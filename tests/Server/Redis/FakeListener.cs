@@ -49,9 +49,9 @@ internal sealed class FakeListener : IClient
         return Encoding.Latin1.GetString(_replies.Take()).ReplaceLineEndings(" ").TrimEnd();
     }
 
-    public bool TryHoldReplies(int bytes) => bytes <= MaxReplyBytes;
+    public bool TryHoldReplies(int totalBytes) => totalBytes <= MaxReplyBytes;
 
-    public bool TryHoldCommands(int bytes) => true;
+    public bool TryHoldCommands(int totalBytes) => true;
 
     public bool TryBecomeSubscriber() => true;
 

@@ -3,18 +3,22 @@ namespace Diststore.Core.Model.Entries;
 /// <summary>
 /// The position from which a watcher continues.
 /// <para>
-/// The first pass reads all entries from the beginning. A key that is deleted during the pass must appear again as a
-/// tombstone. The token therefore carries <paramref name="SnapshotThrough"/> until the pass has reached it. The pass
-/// can continue as long as no later tombstone was purged.
+/// A new watcher first reads all existing entries, from the beginning of the feed. This is its first pass. If a key
+/// that it has received is deleted during that pass, it must also receive the tombstone. Tombstones from before the
+/// pass do not matter to it. The token therefore carries <paramref name="SnapshotThrough"/> until the pass has reached
+/// it. The pass can continue as long as no tombstone after that position was purged.
 /// </para>
 /// <para>
-/// A key that has changed again before its page is read appears only with the later change. A forced election or a
-/// restored backup can lose that change and make the earlier one valid again. A watcher that continues after the
-/// earlier change would miss it. The token therefore carries <paramref name="ReadAt"/>, which must still be in the
-/// history.
+/// The feed has only each key's latest change. So if a key has changed twice before a page is read, the page skips the
+/// earlier change. A forced election or a restored backup can lose that change and make the earlier one valid again. A
+/// watcher that continues after the earlier change would miss it. The token therefore carries
+/// <paramref name="ReadAt"/>, and is valid only while the primary's log still contains that position.
 /// </para>
 /// </summary>
-/// <param name="Position">The last received change, or a position through which there was none.</param>
+/// <param name="Position">
+/// The version of the last received change, or a later position through which the feed had no further change for this
+/// watcher.
+/// </param>
 /// <param name="SnapshotThrough">The applied position when the first pass began; zero after that pass.</param>
 /// <param name="ReadAt">
 /// The applied position when the page was read; zero unless it is later than the other two positions.
@@ -32,13 +36,20 @@ public readonly record struct ResumeToken(
     /// <summary>True for the token of a new watcher.</summary>
     public bool IsStart => this == Start;
 
-    /// <summary>The position after which no tombstone may have been purged.</summary>
+    /// <summary>
+    /// The position after which the watcher needs every tombstone. If a later one was purged, the token is invalid.
+    /// </summary>
     public LogPosition CompactionBound => SnapshotThrough == LogPosition.Zero ? Position : SnapshotThrough;
 
-    /// <summary>The latest position that the watcher has seen. It must still be in the history.</summary>
+    /// <summary>
+    /// The latest position that the watcher has seen. If the primary's log lacks it, the token is invalid.
+    /// </summary>
     public LogPosition HistoryBound => ReadAt == LogPosition.Zero ? CompactionBound : ReadAt;
 
-    /// <summary>Creates the token for a position in a page.</summary>
+    /// <summary>
+    /// Creates the token for a position in a page. It leaves out each of the other two positions that is no longer
+    /// ahead.
+    /// </summary>
     public static ResumeToken At(LogPosition position, LogPosition snapshotThrough, LogPosition readAt)
     {
         var token = new ResumeToken(position);
@@ -131,7 +142,10 @@ public enum ChangesOutcome
     /// <summary>A page of changes. It is empty if there was no matching change during the wait.</summary>
     Page = 0,
 
-    /// <summary>The token is compacted or not in the history. The watcher must start over with a listing.</summary>
+    /// <summary>
+    /// Tombstones that the watcher needs were purged, or the primary's log lacks the token's position. The watcher must
+    /// start over with a listing.
+    /// </summary>
     Gone = 1,
 
     /// <summary>No primary answered.</summary>
@@ -148,11 +162,13 @@ public enum ChangesOutcome
 /// <param name="Detail">An explanation for the caller if there is no page.</param>
 /// <param name="Through">
 /// The position through which the feed was scanned; zero if it was not. It can be later than the last change, because
-/// the filter and internal rows are skipped.
+/// internal rows and keys that do not match the filter are skipped.
 /// </param>
-/// <param name="SnapshotThrough">The position that the first pass must reach, or zero.</param>
+/// <param name="SnapshotThrough">
+/// See <see cref="ResumeToken.SnapshotThrough"/>; zero after the watcher's first pass.
+/// </param>
 /// <param name="ReadAt">The applied position when the page was read.</param>
-/// <param name="Heads">The heads of the changed entries if the filter omits values.</param>
+/// <param name="Heads">The changed entries without their values, if the filter omits values.</param>
 [GenerateSerializer, Immutable, Alias("diststore.changesresult")]
 public sealed record ChangesResult(
     [property: Id(0)] ChangesOutcome Outcome,

@@ -1,15 +1,23 @@
 namespace Diststore.Core.Model.Entries;
 
 /// <summary>
-/// A command that the primary evaluates against the newest state of its keys. Only an <see cref="ICommandEvaluator"/>
-/// knows what it means. Its result is ordinary entries, so replicas, copies and backups know nothing of commands.
+/// A Redis command that the primary evaluates against the newest state of its keys. Only an
+/// <see cref="ICommandEvaluator"/> knows what it means. Its result is ordinary entries, so replication, copies and
+/// backups know nothing of commands.
 /// </summary>
 /// <param name="Arguments">The name and the arguments, as the client sent them.</param>
 /// <param name="Keys">The keys that it may read or write, as they are stored.</param>
-/// <param name="ReadsValues">True if it needs the values of these keys, and not only their heads.</param>
-/// <param name="Protocol">The version of the protocol for the reply.</param>
-/// <param name="Parts">The commands of a transaction. They have no parts themselves.</param>
-/// <param name="Versions">For each key, the version that it is expected to have.</param>
+/// <param name="ReadsValues">
+/// True if it needs the values of these keys, and not only their metadata (<see cref="EntryHead"/>).
+/// </param>
+/// <param name="Protocol">The version of the Redis protocol (RESP) for the reply: 2 or 3.</param>
+/// <param name="Parts">
+/// The commands inside this one, as those of a Redis transaction (<c>MULTI</c> to <c>EXEC</c>). They have no parts
+/// themselves.
+/// </param>
+/// <param name="Versions">
+/// For each of <paramref name="Keys"/>, the entry version that it must still have, as after <c>WATCH</c>.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.command")]
 public sealed record Command(
     [property: Id(0)] byte[][] Arguments,
@@ -21,15 +29,15 @@ public sealed record Command(
 )
 {
     /// <summary>
-    /// The limit for the bytes of loaded values, new entries and replies. A batch ends when it reaches this limit. A
-    /// single transaction must not exceed it.
+    /// The limit for the total size of the values that commands load, their new entries and their replies, in bytes.
+    /// The primary ends a batch when its commands reach this limit. A single Redis transaction must not exceed it.
     /// </summary>
     public const int MaxBytes = 4 << 20;
 
     /// <summary>The maximum number of keys, including those of the parts.</summary>
     public const int MaxKeys = 10_000;
 
-    /// <summary>The approximate memory of an argument without its bytes.</summary>
+    /// <summary>The approximate memory that an argument needs besides its content, in bytes.</summary>
     public const int ArgumentOverheadBytes = 32;
 
     /// <summary>The approximate memory of this command and of an entry for each key, in bytes.</summary>
@@ -63,7 +71,8 @@ public sealed record Command(
 /// <summary>The result of a run of commands.</summary>
 /// <param name="Replies">
 /// The replies to the first commands, at least one. The others were not evaluated, because the batch was full. A reply
-/// is <see langword="null"/> if the run was repeated, and the reply was too long to be remembered.
+/// is <see langword="null"/> if the run was repeated, and the reply was too long for the idempotency record of the
+/// earlier attempt.
 /// </param>
 /// <param name="Versions">The newest version of each key of these commands, tombstones included; zero for none.</param>
 [GenerateSerializer, Immutable, Alias("diststore.runresult")]

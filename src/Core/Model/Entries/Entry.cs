@@ -25,7 +25,10 @@ public sealed record Entry(
     /// <summary>True if this entry marks a deleted key.</summary>
     public bool IsTombstone => Value is null;
 
-    /// <summary>Returns a shared string for a common media type, to save memory.</summary>
+    /// <summary>
+    /// Returns the interned string for a media type if there is one, as for those that are literals in the code. Many
+    /// entries then share one string, which saves memory.
+    /// </summary>
     public static string? SharedContentType(string? contentType)
     {
         if (contentType is null)

@@ -9,10 +9,13 @@ namespace Diststore.Core.Model.Entries;
 /// </summary>
 internal static class IntegerValue
 {
-    /// <summary>The maximum length of the text, in bytes.</summary>
+    /// <summary>The maximum length of the text, in bytes: a minus sign and 19 digits.</summary>
     public const int MaxBytes = 20;
 
-    /// <summary>Adds to the value of a key; a missing key counts as 0. Returns an error message, if any.</summary>
+    /// <summary>
+    /// Computes the sum of a key's value and an increment, without storing it. A missing key counts as 0. Returns
+    /// <see langword="null"/> on success, or an error message if the value is not an integer or the sum overflows.
+    /// </summary>
     public static string? TryAdd(in KeyState state, long increment, out long sum)
     {
         sum = 0;

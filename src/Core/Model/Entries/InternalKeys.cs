@@ -8,10 +8,16 @@ namespace Diststore.Core.Model.Entries;
 /// </summary>
 public static class InternalKeys
 {
-    /// <summary>The row with the sequence through which idempotency records have expired, as decimal text.</summary>
+    /// <summary>
+    /// The key of the row whose value is a sequence, as decimal text. Idempotency records that were written through
+    /// that sequence have expired. Short-lived records have a row of their own.
+    /// </summary>
     public const string IdempotencyExpiredThrough = "\0void";
 
-    /// <summary>The row with the sequence through which short-lived idempotency records have expired.</summary>
+    /// <summary>
+    /// Like <see cref="IdempotencyExpiredThrough"/>, for short-lived records: those of requests that are repeated only
+    /// briefly, see <see cref="IdempotencyToken.IsShortLived"/>.
+    /// </summary>
     public const string ShortIdempotencyExpiredThrough = "\0void-short";
 
     /// <summary>The lowest key that is not internal.</summary>
@@ -19,7 +25,8 @@ public static class InternalKeys
 
     private const int HashBytes = 32;
 
-    // Short-lived records use a shorter hash to save space. There can be millions of them, and each key is in two rows.
+    // Short-lived records use a shorter hash to save space. There can be millions of them, and the store keeps each row
+    // key twice: in the record's row and in the change index.
     private const int ShortHashBytes = 16;
     private static readonly int ShortKeyLength = 1 + Base64Url.GetEncodedLength(ShortHashBytes);
 
@@ -30,17 +37,19 @@ public static class InternalKeys
         return key.Length > 0 && key[0] == '\0';
     }
 
-    /// <summary>Returns the key of an idempotency record: NUL and the hash of the idempotency key, in hex.</summary>
+    /// <summary>
+    /// Returns the row key of an idempotency record: NUL and the hash of the client's idempotency key, in hex.
+    /// </summary>
     public static string IdempotencyRecord(ReadOnlySpan<byte> sha256) => "\0" + Convert.ToHexStringLower(sha256);
 
     /// <summary>
-    /// Returns the key of a short-lived idempotency record: NUL and half of the hash, in Base64 for URLs.
+    /// Returns the row key of a short-lived idempotency record: NUL and half of the hash, in Base64 for URLs.
     /// </summary>
-    /// <param name="record">The <see cref="IdempotencyRecord"/> of the same idempotency key.</param>
-    public static string ShortIdempotencyRecord(string record)
+    /// <param name="recordKey">The result of <see cref="IdempotencyRecord"/> for the same idempotency key.</param>
+    public static string ShortIdempotencyRecord(string recordKey)
     {
-        ArgumentNullException.ThrowIfNull(record);
-        ReadOnlySpan<char> hexDigits = record.AsSpan(start: 1, length: 2 * ShortHashBytes);
+        ArgumentNullException.ThrowIfNull(recordKey);
+        ReadOnlySpan<char> hexDigits = recordKey.AsSpan(start: 1, length: 2 * ShortHashBytes);
         byte[] shortHash = Convert.FromHexString(hexDigits);
         return "\0" + Base64Url.EncodeToString(shortHash);
     }

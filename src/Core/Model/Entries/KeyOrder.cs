@@ -1,6 +1,9 @@
 namespace Diststore.Core.Model.Entries;
 
-/// <summary>Orders keys by code points, like their UTF-8 bytes. Ordinal order of UTF-16 is different.</summary>
+/// <summary>
+/// Orders keys by code points, like their UTF-8 bytes. .NET's ordinal order differs from this for characters above
+/// U+FFFF.
+/// </summary>
 public sealed class KeyOrder : IComparer<string>
 {
     /// <summary>The one instance.</summary>
@@ -11,15 +14,15 @@ public sealed class KeyOrder : IComparer<string>
     {
         ReadOnlySpan<char> left = x;
         ReadOnlySpan<char> right = y;
-        int common = left.CommonPrefixLength(right);
-        if (common == left.Length || common == right.Length)
+        int commonLength = left.CommonPrefixLength(right);
+        if (commonLength == left.Length || commonLength == right.Length)
         {
             return left.Length.CompareTo(right.Length);
         }
 
-        return Rank(left[common]).CompareTo(Rank(right[common]));
+        return Rank(left[commonLength]).CompareTo(Rank(right[commonLength]));
     }
 
-    // Surrogates encode code points above U+FFFF, so they rank above all other units.
+    // Surrogates encode code points above U+FFFF, so they rank above all other UTF-16 code units.
     private static int Rank(char unit) => char.IsSurrogate(unit) ? unit + 0x10000 : unit;
 }

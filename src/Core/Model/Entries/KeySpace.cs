@@ -1,10 +1,13 @@
 namespace Diststore.Core.Model.Entries;
 
-/// <summary>The keys of one run of commands, with the changes of its commands so far. Not thread-safe.</summary>
+/// <summary>
+/// The entries that a run of Redis commands works on: the stored state of its keys, overlaid with the changes that its
+/// commands have made so far. Not thread-safe.
+/// </summary>
 public sealed class KeySpace
 {
-    // If a run overwrites a value that it wrote itself, that value is only copied in memory and never stored. This is
-    // about 16 times cheaper, so only a sixteenth of its bytes stays in UsedBytes.
+    // If a run overwrites a value that it wrote itself, the earlier value never reaches the disk. It has cost about a
+    // sixteenth of the work of a stored value, so only a sixteenth of its size stays in UsedBytes.
     private const int OverwrittenCostDivisor = 16;
 
     // The placeholder for the version of a changed key. The key gets its real version at the end of the run.
@@ -13,21 +16,22 @@ public sealed class KeySpace
     private readonly Dictionary<string, KeyState> _stored;
     private readonly Dictionary<string, KeyState> _changed = new(StringComparer.Ordinal);
 
-    // The content of _changed before the current command, for each key that it changed; null if the key was not there.
+    // For each key that the current command has changed: the state that _changed had for it before the command, or null
+    // if no earlier command of the run had changed the key.
     private readonly Dictionary<string, KeyState?> _undo = new(StringComparer.Ordinal);
-    private HashSet<string>? _countedKeys; // keys whose stored value is already in UsedBytes
+    private HashSet<string>? _keysWithCountedValue; // their stored value is already in UsedBytes
 
     internal KeySpace(
         Dictionary<string, KeyState> stored,
         DateTimeOffset now,
         long maxValueBytes,
-        bool isNearlyFull = false
+        bool isRedisQuotaReached = false
     )
     {
         _stored = stored;
         Now = now;
         MaxValueBytes = maxValueBytes;
-        IsNearlyFull = isNearlyFull;
+        IsNearlyFull = isRedisQuotaReached;
     }
 
     /// <summary>The time on the primary's clock. It is the same for all commands of a run.</summary>
@@ -37,12 +41,14 @@ public sealed class KeySpace
     public long MaxValueBytes { get; }
 
     /// <summary>
-    /// True if the stored data has reached 90 % of its quota. The last 10 % are reserved for HTTP writes.
+    /// True if the stored data has reached 90 % of its quota. Redis commands that store more are then refused, because
+    /// the last 10 % are reserved for HTTP writes.
     /// </summary>
     public bool IsNearlyFull { get; }
 
     /// <summary>
-    /// The bytes of the values that were read, of the changed entries, and of the commands' working memory.
+    /// A measure of the run's work so far, in bytes: the size of the values that were read, of the changed entries, and
+    /// of the commands' working memory. Callers compare it with a limit, such as <see cref="Command.MaxBytes"/>.
     /// </summary>
     public long UsedBytes { get; private set; }
 
@@ -52,7 +58,10 @@ public sealed class KeySpace
     /// <summary>The final state of each changed key.</summary>
     internal Dictionary<string, KeyState> Changes => _changed;
 
-    /// <summary>Returns the head of a key of the command; <see langword="null"/> if it does not exist.</summary>
+    /// <summary>
+    /// Returns the entry of a key without its value; <see langword="null"/> if the key does not exist. The key must be
+    /// one that the command names.
+    /// </summary>
     public EntryHead? Find(string key) => StateOf(key).Live;
 
     /// <summary>
@@ -72,8 +81,8 @@ public sealed class KeySpace
             return value;
         }
 
-        _countedKeys ??= [];
-        bool isFirstRead = _countedKeys.Add(key);
+        _keysWithCountedValue ??= [];
+        bool isFirstRead = _keysWithCountedValue.Add(key);
         if (isFirstRead)
         {
             UsedBytes += value.Length;
@@ -93,7 +102,8 @@ public sealed class KeySpace
     }
 
     /// <summary>
-    /// Counts the working memory of a command, in bytes, so that many such commands do not hold up a batch.
+    /// Adds the working memory of a command to <see cref="UsedBytes"/>. A batch with many costly commands then ends
+    /// sooner, and delays other writes less.
     /// </summary>
     public void AddUsedBytes(long bytes) => UsedBytes += bytes;
 
@@ -113,7 +123,9 @@ public sealed class KeySpace
         return exists;
     }
 
-    /// <summary>Reverts the changes of the current command, with all its parts.</summary>
+    /// <summary>
+    /// Reverts the changes of the current command, including those of its <see cref="Command.Parts"/>.
+    /// </summary>
     public void Undo()
     {
         foreach ((string key, KeyState? before) in _undo)
@@ -128,7 +140,7 @@ public sealed class KeySpace
         _undo.Clear();
     }
 
-    /// <summary>Begins the next command.</summary>
+    /// <summary>Begins the next command. <see cref="Undo"/> then keeps the changes of the earlier ones.</summary>
     internal void BeginCommand() => _undo.Clear();
 
     private KeyState StateOf(string key) => _changed.TryGetValue(key, out KeyState state) ? state : _stored[key];
@@ -145,6 +157,7 @@ public sealed class KeySpace
         _undo.TryAdd(entry.Key, wasChanged ? before : null);
         _changed[entry.Key] = KeyState.Of(entry);
 
+        // `before` has a value only if this run wrote it. See OverwrittenCostDivisor.
         int overwrittenBytes = before.Value?.Length ?? 0;
         int refundedBytes = overwrittenBytes - (overwrittenBytes / OverwrittenCostDivisor);
         UsedBytes += entry.SizeBytes - refundedBytes;

@@ -5,7 +5,7 @@ namespace Diststore.Core.Model.Entries;
 /// <param name="Value">The value, if it was read.</param>
 internal readonly record struct KeyState(EntryHead? Head, byte[]? Value)
 {
-    /// <summary>The head, if the key exists.</summary>
+    /// <summary>The head; <see langword="null"/> if the key is deleted or never existed.</summary>
     public EntryHead? Live => Head is { IsTombstone: false } ? Head : null;
 
     public static KeyState Of(Entry entry) => new(EntryHead.Of(entry), entry.Value);

@@ -4,7 +4,8 @@ namespace Diststore.Core.Model.Entries;
 
 /// <summary>
 /// A position in the primary's log: the epoch of a write and its sequence. Sequences start at 1 and continue across
-/// epochs. The position is also the version of the written entry; the higher version wins.
+/// epochs. The position is also the version of the written entry; of two entries of one key, the one with the higher
+/// version is the newer.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.logposition")]
 public readonly record struct LogPosition([property: Id(0)] long Epoch, [property: Id(1)] long Sequence)

@@ -12,22 +12,25 @@ public sealed record MultiGetRequest([property: Id(0)] string[] Keys, [property:
     /// <summary>The maximum number of keys.</summary>
     public const int MaxKeys = 1000;
 
-    /// <summary>The maximum bytes of values in a result. The first entry is always included.</summary>
+    /// <summary>
+    /// The maximum total size of the values in a result, in bytes. The first entry is always included.
+    /// </summary>
     public const int MaxValueBytes = 8 << 20;
 
-    // The maximum of Entry.SizeBytes without the value, plus the longest media type.
+    // The maximum of Entry.SizeBytes without the value, plus 256 bytes for the longest media type.
     private const int MaxOverheadBytes = Entry.OverheadBytes + (sizeof(char) * KeyRules.MaxBytes) + 256;
 
     /// <summary>
-    /// Converts a limit for the bytes of values into a limit for entries, by adding the largest overhead of each key.
+    /// Converts a limit for the total size of the values into a limit for the total size of the whole entries. It adds
+    /// the largest possible overhead for each key.
     /// </summary>
     internal long EntryBytesFor(long valueBytes) => valueBytes + ((long)Keys.Length * MaxOverheadBytes);
 }
 
 /// <summary>The result of a <see cref="MultiGetRequest"/>.</summary>
 /// <param name="Read">
-/// The common outcome, without an entry. <see cref="ReadOutcome.Found"/> means that each key was found or does not
-/// exist. The age is that of the oldest data.
+/// The outcome of the request as a whole. Its entry is always null. <see cref="ReadOutcome.Found"/> means that each key
+/// was found or does not exist. The age is that of the oldest data.
 /// </param>
 /// <param name="Entries">The entries of the first keys, in order; <see langword="null"/> for missing keys.</param>
 /// <param name="Next">The index of the first key that did not fit into the result, if any.</param>
@@ -37,15 +40,18 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
     public static MultiGetResult Failed(in ReadResult failure) =>
         new(failure with { Entry = null, RemainingTimeToLive = null, Origin = null }, Entries: [], Next: null);
 
-    /// <summary>Returns how many of the first entries fit into a limit for their values; at least one.</summary>
-    internal static int CountThatFit(IEnumerable<Entry?> entries, long valueBytes)
+    /// <summary>
+    /// Returns how many of the first entries have values that together fit into <paramref name="maxValueBytes"/>. The
+    /// first entry always counts.
+    /// </summary>
+    internal static int CountThatFit(IEnumerable<Entry?> entries, long maxValueBytes)
     {
         long bytes = 0;
         int count = 0;
         foreach (Entry? entry in entries)
         {
             bytes += entry?.Value?.Length ?? 0;
-            if (bytes > valueBytes && count > 0)
+            if (bytes > maxValueBytes && count > 0)
             {
                 break;
             }
@@ -58,16 +64,16 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
 
     /// <summary>Creates the result of a strong read.</summary>
     /// <param name="reply">The first response of the primary, if there was one.</param>
-    /// <param name="entries">The entries of all its responses; <see langword="null"/> if one is missing.</param>
+    /// <param name="entries">The entries of all its responses; <see langword="null"/> if a response is missing.</param>
     /// <param name="name">The name of the process that answers the caller.</param>
-    /// <param name="keys">The number of requested keys.</param>
+    /// <param name="keyCount">The number of requested keys.</param>
     /// <param name="elapsed">The time since the request was sent.</param>
     /// <param name="availability">Provides the reason if the primary did not answer.</param>
     internal static MultiGetResult Of(
         SnapshotReply? reply,
         IReadOnlyList<Entry?>? entries,
         string name,
-        int keys,
+        int keyCount,
         TimeSpan elapsed,
         Availability availability
     )
@@ -76,7 +82,7 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
         {
             TimeSpan age = FreshnessTimestamp.AddAges(reply.Age, elapsed);
             var read = new ReadResult(ReadOutcome.Found, Entry: null, name, Age: age, Forwarding: Forwarding.Request);
-            int? next = entries.Count < keys ? entries.Count : null;
+            int? next = entries.Count < keyCount ? entries.Count : null;
             return new MultiGetResult(read, entries, next);
         }
 
@@ -90,8 +96,11 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
         return Failed(new ReadResult(outcome, Entry: null, name, detail));
     }
 
-    /// <summary>Creates the result from reads of single keys. It fails if one of them failed.</summary>
-    internal static MultiGetResult Of(IReadOnlyList<ReadResult> results, string name, int keys)
+    /// <summary>
+    /// Creates the result from reads of single keys. It fails if one of them failed. <paramref name="name"/> is the
+    /// name of the process that answers the caller.
+    /// </summary>
+    internal static MultiGetResult Of(IReadOnlyList<ReadResult> results, string name, int keyCount)
     {
         int count = CountThatFit(results.Select(static result => result.Entry), MultiGetRequest.MaxValueBytes);
         ReadResult[] included = [.. results.Take(count)];
@@ -105,16 +114,17 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
 
         if (included.Length == 0)
         {
+            // No data was read, so the age is unknown, which TimeSpan.MaxValue stands for.
             var empty = new ReadResult(ReadOutcome.Found, Entry: null, name, Age: TimeSpan.MaxValue);
             return new MultiGetResult(empty, Entries: [], Next: null);
         }
 
         Entry?[] entries = [.. included.Select(static result => result.Entry)];
-        int? next = included.Length < keys ? included.Length : null;
+        int? next = included.Length < keyCount ? included.Length : null;
         return new MultiGetResult(Combine(included, name), entries, next);
     }
 
-    /// <summary>Returns whether a key was found or does not exist.</summary>
+    /// <summary>Returns whether a read has a definite answer: the key was found, or it does not exist.</summary>
     internal static bool IsKnown(in ReadResult result) => result.Outcome is ReadOutcome.Found or ReadOutcome.NotFound;
 
     // Returns the common outcome of successful reads. If any read called another node, the outcome names that node.

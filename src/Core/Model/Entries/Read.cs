@@ -13,13 +13,16 @@ public enum ReadScope
 /// <summary>The consistency of a read. By default, data is at most <c>Copies:MaxStaleness</c> old.</summary>
 /// <param name="Scope">The entries to include.</param>
 /// <param name="IsStrong">Linearizable: the primary verifies that it is still the primary.</param>
-/// <param name="MaxAge">The maximum age of the data, if it is less than the default.</param>
-/// <param name="MaxStale">The age to accept in addition to that; <see cref="TimeSpan.MaxValue"/> for any age.</param>
+/// <param name="MaxAge">The maximum age of the data, if it is less than the staleness bound.</param>
+/// <param name="MaxStale">
+/// The age to accept beyond <paramref name="MaxAge"/> or the staleness bound; <see cref="TimeSpan.MaxValue"/> for any
+/// age.
+/// </param>
 /// <param name="OnlyIfCached">Do not call other nodes; return <see cref="ReadOutcome.NotCached"/> instead.</param>
 /// <param name="NoStore">Do not keep fetched entries as copies.</param>
 /// <param name="MinSequence">The sequence of a write that the data must include, such as the client's last one.</param>
 /// <param name="IncludesOrigin">
-/// True if the result has an <see cref="Origin"/>, for a gateway that keeps copies.
+/// True if the result must have an <see cref="Origin"/>, for a gateway that keeps copies.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.readoptions")]
 public readonly record struct ReadOptions(
@@ -36,10 +39,10 @@ public readonly record struct ReadOptions(
     /// <summary>True if the default consistency is sufficient.</summary>
     public bool AcceptsAnyCopy => !IsStrong && MaxAge is null && MinSequence == 0;
 
-    /// <summary>Returns the maximum age of the data, given the node's default limit.</summary>
-    public TimeSpan EffectiveBound(TimeSpan defaultBound)
+    /// <summary>Returns the maximum age of the data, given the process' staleness bound.</summary>
+    public TimeSpan EffectiveBound(TimeSpan stalenessBound)
     {
-        TimeSpan bound = MaxAge < defaultBound ? MaxAge.Value : defaultBound;
+        TimeSpan bound = MaxAge < stalenessBound ? MaxAge.Value : stalenessBound;
         bool wouldOverflow = MaxStale >= TimeSpan.MaxValue - bound;
         return wouldOverflow ? TimeSpan.MaxValue : bound + MaxStale;
     }
@@ -52,7 +55,8 @@ public enum ReadOutcome
     Found = 0,
 
     /// <summary>
-    /// The key does not exist on a current primary. For a read of one node: that node does not hold the key.
+    /// The primary reports that the key does not exist. If the request asked for what one node holds, it means only
+    /// that this node does not hold the key.
     /// </summary>
     NotFound = 1,
 

@@ -1,13 +1,20 @@
 namespace Diststore.Core.Model.Entries;
 
-/// <summary>Keeps a committed position for the next idempotency tokens of a process. Thread-safe.</summary>
+/// <summary>
+/// Keeps the committed position from the primary's last reply. The process uses it as the
+/// <see cref="IdempotencyToken.Position"/> of its next requests. Thread-safe.
+/// </summary>
 /// <remarks>
-/// Any earlier position is safe. But with an old one, the primary could refuse a request after its first attempt was
-/// lost, and the outcome would stay unknown. A request without a position only costs one more round trip.
+/// Any position from before a request is safe. But if the position is old, idempotency records after it may expire
+/// while the request is still repeated. The primary then refuses the repetition as outdated, and the outcome of a lost
+/// attempt stays unknown. So an old position is dropped. That costs one more round trip: the primary refuses a request
+/// without a position, and its reply has a new one.
 /// </remarks>
 public sealed class RecentPosition(TimeProvider time)
 {
-    // Must be less than the margin by which short-lived records outlive their requests, see NodeSettings.
+    // The primary keeps a short-lived idempotency record somewhat longer than its request may be repeated
+    // (NodeSettings.ShortIdempotencyRetention). This age must be less than that extra time. Otherwise the position
+    // could become outdated during the request.
     private static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(10);
 
     private volatile Received? _last;

@@ -11,11 +11,13 @@ namespace Diststore.Core.Model.Entries;
 /// </param>
 /// <param name="IdempotencyToken">Identifies the request, so that it is done only once if it is sent again.</param>
 /// <param name="MaxBytes">
-/// The maximum bytes of all resulting values, including unchanged ones, and of those in conditions.
+/// The limit for the total size of the values that the operations leave in their keys, and of the values in conditions,
+/// in bytes. A value that an operation keeps counts too. In a run, it limits each single value instead.
 /// </param>
 /// <param name="Commands">A run of commands instead of operations, see <see cref="OfRun"/>.</param>
 /// <param name="IsRepeat">
-/// True if an earlier attempt may still be on its way. The outcome is then recorded even without a change.
+/// True if an earlier attempt may still be on its way. The primary then writes an idempotency record even if this
+/// attempt changes nothing. Otherwise the earlier attempt could arrive later, and succeed.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.transaction")]
 public sealed record Transaction(
@@ -34,8 +36,9 @@ public sealed record Transaction(
     /// <summary>The maximum number of conditions.</summary>
     public const int MaxConditions = 64;
 
-    // Each run carries this impossible condition: the key "-" must both exist and not exist. A node that cannot
-    // evaluate commands checks it, and refuses the run. Otherwise it would acknowledge the run as an empty transaction.
+    // Each run carries this impossible condition: the key "-" must both exist and not exist. A node that evaluates
+    // commands ignores it. A node that cannot do so checks it, and refuses the run. Otherwise it would acknowledge the
+    // run as an empty transaction.
     private static readonly KeyCondition[] ImpossibleCondition =
     [
         new(Key: "-", new Condition(Condition.Exists.IfMatch, Condition.Absent.IfNoneMatch)),
@@ -47,7 +50,9 @@ public sealed record Transaction(
         + Conditions.Sum(SizeOf)
         + (Commands?.Sum(static command => command.SizeBytes) ?? 0);
 
-    /// <summary>The number of keys that must be read to evaluate it.</summary>
+    /// <summary>
+    /// The number of keys that the primary must read to evaluate it, including the row of its idempotency record.
+    /// </summary>
     public int KeyCount =>
         Operations.Length
         + Conditions.Length
@@ -63,10 +68,10 @@ public sealed record Transaction(
     /// the others.
     /// </summary>
     /// <param name="commands">At least one command.</param>
-    /// <param name="token">A short-lived token, if a command may write.</param>
+    /// <param name="token">A short-lived idempotency token, if a command may write.</param>
     /// <param name="maxValueBytes">The maximum length of each value.</param>
     public static Transaction OfRun(Command[] commands, IdempotencyToken? token, int maxValueBytes) =>
-        new(Operations: [], ImpossibleCondition, IsSingleKey: false, token, maxValueBytes, commands);
+        new(Operations: [], ImpossibleCondition, IsSingleKey: false, token, MaxBytes: maxValueBytes, commands);
 
     /// <summary>Returns this transaction with another <see cref="IdempotencyToken.Position"/>.</summary>
     public Transaction WithPosition(CommittedPosition? position) =>
@@ -95,12 +100,15 @@ public sealed record KeyCondition(
 }
 
 /// <summary>Identifies a request with an <c>Idempotency-Key</c>.</summary>
-/// <param name="Key">The internal key of its idempotency record, see <see cref="InternalKeys"/>.</param>
-/// <param name="Fingerprint">The SHA-256 of the request, to detect a key that is used for another one.</param>
+/// <param name="Key">The row key of its idempotency record, see <see cref="InternalKeys"/>.</param>
+/// <param name="Fingerprint">
+/// The SHA-256 of the request, to detect a client that uses one idempotency key for two different requests.
+/// </param>
 /// <param name="Lifetime">How long the client may repeat the request, if it said so.</param>
 /// <param name="Position">
-/// A committed position from before the first attempt. The record of the request can only lie after it. Only the
-/// process that made the token sets it. Without it the request is always <see cref="WriteOutcome.Outdated"/>.
+/// A committed position from before the first attempt. So if the request has an idempotency record, that record has a
+/// higher sequence. Only the process that created this token sets the position. Without a position, the request is
+/// always <see cref="WriteOutcome.Outdated"/>.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.idempotencytoken")]
 public sealed record IdempotencyToken(
@@ -115,14 +123,17 @@ public sealed record IdempotencyToken(
     /// </summary>
     public static TimeSpan MaxShortLifetime { get; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>True if the record is short-lived. Others stay for <c>NodeSettings.IdempotencyRetention</c>.</summary>
+    /// <summary>
+    /// True if the request has a lifetime of at most <see cref="MaxShortLifetime"/>, so that its record can expire
+    /// soon. Other records stay for <c>NodeSettings.IdempotencyRetention</c>.
+    /// </summary>
     public bool IsShortLived => Lifetime <= MaxShortLifetime;
 }
 
 /// <summary>The result of an operation of a transaction that was done.</summary>
 /// <param name="Outcome">The outcome; <see cref="WriteOutcome.NotFound"/> if there was no key to delete.</param>
 /// <param name="Version">The new version; zero if nothing has changed.</param>
-/// <param name="Number">The new number after an addition.</param>
+/// <param name="Number">The key's new value after a <see cref="WriteKind.Add"/>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.operationresult")]
 public readonly record struct OperationResult(
     [property: Id(0)] WriteOutcome Outcome,

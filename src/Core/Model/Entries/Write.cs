@@ -21,7 +21,9 @@ public enum WriteKind
 /// <param name="Condition">The condition for the write.</param>
 /// <param name="ExpiresAt">When the entry expires, by the primary's clock; instead of a time to live.</param>
 /// <param name="Kind">The kind of the write.</param>
-/// <param name="Increment">The number to add. The expiry of an addition applies only to a new key.</param>
+/// <param name="Increment">
+/// The number that a <see cref="WriteKind.Add"/> adds. Such a write sets its expiry only if it creates the key.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.write")]
 public sealed record Write(
     [property: Id(0)] string Key,
@@ -34,7 +36,10 @@ public sealed record Write(
     [property: Id(7)] long Increment = 0
 )
 {
-    /// <summary>Writes above this size in bytes wait in their own queue. They do not delay short ones.</summary>
+    /// <summary>
+    /// The size in bytes above which a write counts as long. Long writes wait in their own queue, so that they do not
+    /// delay short ones.
+    /// </summary>
     public const int LongWriteBytes = 64 << 10;
 
     /// <summary>The approximate memory of this write, in bytes.</summary>
@@ -47,7 +52,9 @@ public sealed record Write(
     public DateTimeOffset? ExpiryFrom(DateTimeOffset now) => ExpiresAt ?? (now + TimeToLive);
 }
 
-/// <summary>The value of an <c>If-Match</c> or <c>If-None-Match</c> (RFC 9110, sections 13.1.1 and 13.1.2).</summary>
+/// <summary>
+/// The value of the header <c>If-Match</c> or <c>If-None-Match</c> (RFC 9110, sections 13.1.1 and 13.1.2).
+/// </summary>
 /// <param name="Any">True if all versions match: the <c>*</c>.</param>
 /// <param name="Versions">Otherwise, the versions that match.</param>
 [GenerateSerializer, Immutable, Alias("diststore.versionmatch")]

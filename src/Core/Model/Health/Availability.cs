@@ -22,7 +22,7 @@ public sealed record Availability(
     [property: Id(5)] bool HasLostPrimary = false
 )
 {
-    private const string NoAnswer = "no master answered in time";
+    private const string DefaultNoAnswerReason = "no master answered in time";
 
     /// <summary>The availability of a new node: it has reached the registry, but knows no masters yet.</summary>
     public static Availability Joined { get; } = Of(new ClusterObservation());
@@ -44,7 +44,7 @@ public sealed record Availability(
             bool refusesAtOnce = IsStoreFull || Refusal is WriteRefusal.DiskFailed or WriteRefusal.TooFewInSync;
             if (refusesAtOnce || Reason is null)
             {
-                return NoAnswer;
+                return DefaultNoAnswerReason;
             }
 
             return Reason;
@@ -122,6 +122,7 @@ public sealed record Availability(
             return WriteRefusal.ViewLost;
         }
 
+        // observation.Primary holds the problems that the primary reports. It is null if the primary did not reply.
         if (observation.Primary is { } problems)
         {
             return FindRefusal(problems);
@@ -144,7 +145,8 @@ public sealed record Availability(
             _ => WriteRefusal.None,
         };
 
-    // A secondary counts only if both the primary and this node reach it.
+    // A secondary counts only if both the primary and this node reach it. observation.InSync has the masters that this
+    // node reaches, and observation.Primary has the problems that the primary reports.
     private static string[] FindInSync(ClusterObservation observation)
     {
         IEnumerable<MasterId> masters = observation.InSync;
@@ -193,12 +195,14 @@ public sealed record Availability(
         }
 
         string? primary = observation.View?.Primary.Name;
-        string[] silent = observation.SilentVoters;
-        if (silent.Length == 0)
+        string[] silentVoters = observation.SilentVoters;
+        // If all voters answer and the others are still no majority, the primary's voter is the only one, or one of
+        // two.
+        if (silentVoters.Length == 0)
         {
             return $"the only voter runs on the machine of {primary}";
         }
 
-        return $"{RefusalText.OfSilent(silent)}, so the loss of {primary} would leave no majority of the voters";
+        return $"{RefusalText.OfSilent(silentVoters)}, so the loss of {primary} would leave no majority of the voters";
     }
 }

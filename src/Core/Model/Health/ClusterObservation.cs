@@ -22,7 +22,10 @@ public enum PrimaryProblems
     /// <summary>No problems.</summary>
     None = 0,
 
-    /// <summary>The primary still applies its log, hands over its role, or knows a newer view.</summary>
+    /// <summary>
+    /// The role is changing: a new primary still applies its log, or the primary hands over its role or knows a newer
+    /// view.
+    /// </summary>
     Changing = 1,
 
     /// <summary>Its store accepts no writes. As the last master in sync it still serves reads.</summary>
@@ -72,15 +75,15 @@ public sealed record ClusterObservation
     public string? DamagedNode { get; init; }
 
     /// <summary>
-    /// A description of the data that the damaged store still lacks after its repair; <see langword="null"/> if it was
-    /// not repaired yet.
+    /// A description of the data that the damaged store still lacks after its repair; <see langword="null"/> if no
+    /// repair has left data missing so far.
     /// </summary>
     public string? LostByDamage { get; init; }
 
     /// <summary>True if the registry's storage has lost the view that the masters use.</summary>
     public bool IsViewLost { get; init; }
 
-    /// <summary>The master that must reply before the registry restores a lost view.</summary>
+    /// <summary>The name of the master that must reply before the registry restores a lost view.</summary>
     public string? MissingMaster { get; init; }
 
     /// <summary>
@@ -95,7 +98,8 @@ public sealed record ClusterObservation
     public bool HasLostPrimary { get; init; }
 
     /// <summary>
-    /// The voters that keep the registry's view; none if it is kept elsewhere, or if no voter replied.
+    /// The voters, which store the view for the registry. Empty if the registry has another storage, or if no voter
+    /// replied.
     /// </summary>
     public IReadOnlyCollection<VoterStatus> Voters { get; init; } = [];
 
@@ -107,5 +111,5 @@ public sealed record ClusterObservation
         [.. Voters.Where(static voter => !voter.Answers).Select(static voter => voter.ToString())];
 
     /// <summary>Returns true if this many voters are a majority, or if no voters are known.</summary>
-    internal bool IsMajority(int voters) => Voters.Count == 0 || voters > Voters.Count / 2;
+    internal bool IsMajority(int voterCount) => Voters.Count == 0 || voterCount > Voters.Count / 2;
 }

@@ -10,7 +10,8 @@ internal static class NodeComparison
     private const long MinFreeBytes = 16 << 20;
 
     /// <summary>
-    /// The largest difference of clocks that is accepted. It exceeds the time that a round of pings can take.
+    /// The largest difference of clocks that is accepted. The nodes read their clocks at different moments of a round
+    /// of pings, so it must exceed the time that a round can take.
     /// </summary>
     private static readonly TimeSpan MaxClockOffset = TimeSpan.FromSeconds(5);
 
@@ -20,54 +21,57 @@ internal static class NodeComparison
     /// </summary>
     public static IEnumerable<string> WarningsOf(IReadOnlyCollection<PingReply> all)
     {
-        PingReply? reference = FindMedianClock(all);
+        PingReply? medianNode = FindMedianClock(all);
         PingReply? primary = all.FirstOrDefault(static node => node.Role == NodeRole.Primary);
-        long neededBytes = primary?.LiveBytes ?? 0;
-        return all.SelectMany(node => WarningsOf(node, reference!, neededBytes));
+        long primaryDataBytes = primary?.LiveBytes ?? 0;
+        // medianNode is null only if there are no replies, and the lambda then never runs.
+        return all.SelectMany(node => WarningsOf(node, medianNode!, primaryDataBytes));
     }
 
     /// <summary>Returns whether the clock of a node differs from those of the others.</summary>
     public static bool HasWrongClock(PingReply node, IEnumerable<PingReply> all)
     {
-        PingReply? reference = FindMedianClock([.. all]);
-        if (reference is null)
+        PingReply? medianNode = FindMedianClock([.. all]);
+        if (medianNode is null)
         {
             return false;
         }
 
-        TimeSpan offset = node.Clock - reference.Clock;
+        TimeSpan offset = node.Clock - medianNode.Clock;
         return offset.Duration() > MaxClockOffset;
     }
 
-    private static IEnumerable<string> WarningsOf(PingReply node, PingReply reference, long neededBytes)
+    private static IEnumerable<string> WarningsOf(PingReply node, PingReply medianNode, long primaryDataBytes)
     {
         string[] reported = node.Warnings ?? [];
-        IEnumerable<string> found = Compare(node, reference, neededBytes);
+        IEnumerable<string> found = Compare(node, medianNode, primaryDataBytes);
         return reported.Concat(found).Select(warning => $"{node.Id.Name}: {warning}");
     }
 
-    // Returns the node with the median clock. Of two clocks it takes the earlier one, because a primary whose clock is
-    // ahead deletes keys too early.
+    // Returns the node with the median clock. With an even number of nodes, it takes the earlier of the two middle
+    // clocks. So the clock that is ahead counts as the wrong one: a primary with such a clock would delete keys before
+    // they expire.
     private static PingReply? FindMedianClock(IReadOnlyCollection<PingReply> all) =>
         all.OrderBy(static node => node.Clock).ElementAtOrDefault((all.Count - 1) / 2);
 
-    private static IEnumerable<string> Compare(PingReply node, PingReply reference, long neededBytes)
+    private static IEnumerable<string> Compare(PingReply node, PingReply medianNode, long primaryDataBytes)
     {
-        TimeSpan offset = node.Clock - reference.Clock;
+        TimeSpan offset = node.Clock - medianNode.Clock;
         if (offset.Duration() > MaxClockOffset)
         {
             string seconds = offset.Duration().TotalSeconds.ToString("N0", CultureInfo.InvariantCulture);
             string direction = offset > TimeSpan.Zero ? "ahead of" : "behind";
-            yield return $"its clock is {seconds} s {direction} that of {reference.Id.Name}, "
+            yield return $"its clock is {seconds} s {direction} that of {medianNode.Id.Name}, "
                 + "so keys expire at the wrong time if the primary changes; synchronize the clocks";
         }
 
+        // A sync replaces the node's own data, so its LiveBytes count as room for the primary's data.
         bool mayBecomeMaster = node.IsEligible && node.Role == NodeRole.Copies;
         if (node.FreeBytes < MinFreeBytes)
         {
             yield return "its disk is full, so it cannot work as a master; free space";
         }
-        else if (mayBecomeMaster && node.FreeBytes + node.LiveBytes < neededBytes)
+        else if (mayBecomeMaster && node.FreeBytes + node.LiveBytes < primaryDataBytes)
         {
             yield return "its disk has less room than the masters' data takes, so it may fail as a master; "
                 + "free space, or set Masters:Eligible=false";

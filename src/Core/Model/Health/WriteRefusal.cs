@@ -53,8 +53,8 @@ public enum WriteRefusal
     ClustersDiffer = 14,
 
     /// <summary>
-    /// Only one in-sync master has restarted, and it has lost acknowledged writes. The other master has to return, or
-    /// an operator has to decide.
+    /// Only one in-sync master has restarted, and it has lost acknowledged writes. The other master has to return,
+    /// or an operator has to decide.
     /// </summary>
     StoreIsOlder = 15,
 
@@ -124,30 +124,31 @@ internal static class RefusalText
         };
     }
 
-    // Suggests a forced election only after the repair. An earlier one would lose the data that the repair can recover.
-    private static string OfDamage(string node, string? lost)
+    // Suggests a forced election only after the repair. An election before the repair would lose the data that the
+    // repair can recover.
+    private static string OfDamage(string node, string? lostData)
     {
         string damage = $"the data of {node} is damaged and was quarantined";
-        if (lost is null)
+        if (lostData is null)
         {
             return $"{damage}; wait, the nodes try to repair it; if nodes are off, start them";
         }
 
-        return $"{damage}; it was repaired without {lost}; "
+        return $"{damage}; it was repaired without {lostData}; "
             + "start the nodes that are off, restore a backup, or force an election to go on without that";
     }
 
-    /// <summary>Names voters that do not answer.</summary>
+    /// <summary>Returns a text that names the voters that do not answer.</summary>
     public static string OfSilent(string[] voters) =>
         voters.Length == 1
             ? $"the voter {voters[0]} does not answer"
             : $"the voters {string.Join(", ", voters)} do not answer";
 
     // Describes which of the silent voters an operator has to start to get a majority.
-    private static string VotersToStart(string[] silent, int voters)
+    private static string VotersToStart(string[] silent, int voterCount)
     {
-        int majority = (voters / 2) + 1;
-        int answering = voters - silent.Length;
+        int majority = (voterCount / 2) + 1;
+        int answering = voterCount - silent.Length;
         int needed = majority - answering;
         if (needed == 1)
         {
@@ -157,7 +158,7 @@ internal static class RefusalText
         return needed == silent.Length ? string.Join(" and ", silent) : $"{needed} of them";
     }
 
-    /// <summary>Returns the problem of the registry.</summary>
+    /// <summary>Returns a text that explains why the registry has created no new view, by its state.</summary>
     public static string OfRegistry(ClusterObservation observation)
     {
         if (observation.Registry == RegistryState.ReadOnly)
@@ -171,12 +172,12 @@ internal static class RefusalText
         }
 
         string[] silent = observation.SilentVoters;
-        int voters = observation.Voters.Count;
-        if (observation.IsMajority(voters - silent.Length))
+        int voterCount = observation.Voters.Count;
+        if (observation.IsMajority(voterCount - silent.Length))
         {
             return "the registry does not answer: its storage is down, or the node that ran it has failed";
         }
 
-        return $"{OfSilent(silent)}, and a majority has to; start {VotersToStart(silent, voters)}";
+        return $"{OfSilent(silent)}, and a majority has to; start {VotersToStart(silent, voterCount)}";
     }
 }

@@ -10,8 +10,10 @@ public sealed record ClusterStats([property: Id(0)] string Node, [property: Id(1
 /// <param name="Stats">Its statistics. All numbers are zero if it did not answer.</param>
 /// <param name="IsGateway">True if it is a gateway.</param>
 /// <param name="IsReachable">True if it answered.</param>
-/// <param name="Sync">Its progress if it is a learner.</param>
-/// <param name="Disk">The disk of a node; <see langword="null"/> for a gateway or a silent node.</param>
+/// <param name="Sync">The progress of its sync, if it is a learner.</param>
+/// <param name="Disk">
+/// The disk of a node; <see langword="null"/> for a gateway, or for a node that did not answer.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.memberactivity")]
 public sealed record MemberStats(
     [property: Id(0)] ProcessStats Stats,
@@ -59,7 +61,7 @@ internal sealed record SyncProgress(bool IsFullSync, long Entries, long Through,
 
 /// <summary>The keys that clients read most.</summary>
 /// <param name="Node">The node that collected them; empty if none answered.</param>
-/// <param name="ReadsPerSecond">The reads of all keys.</param>
+/// <param name="ReadsPerSecond">The reads of all keys, including those that are not listed.</param>
 /// <param name="Keys">The keys with the most reads, in that order; at most <see cref="MaxKeys"/>.</param>
 /// <param name="Ranks">How many nodes hold a key, by the rank of the key.</param>
 [GenerateSerializer, Immutable, Alias("diststore.hotkeys")]
@@ -73,7 +75,7 @@ public sealed record HotKeys(
     /// <summary>The maximum number of keys.</summary>
     public const int MaxKeys = 100;
 
-    /// <summary>The time that the numbers describe, in seconds.</summary>
+    /// <summary>The length of the period over which the reads are averaged, in seconds.</summary>
     public const int WindowSeconds = 60;
 }
 

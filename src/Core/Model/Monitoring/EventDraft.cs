@@ -10,7 +10,9 @@ public sealed record EventDraft(string Kind, EventLevel Level, string Text, stri
     /// <summary>The maximum length of a text or a detail. Longer ones are cut.</summary>
     public const int MaxLength = 500;
 
-    /// <summary>The id, if several nodes can record the same event.</summary>
+    /// <summary>
+    /// The id that all nodes use if several of them can record the same event, so that it is listed once.
+    /// </summary>
     public string? SharedId { get; init; }
 
     /// <summary>True if every node records the event itself, so that no node has to send it.</summary>
@@ -19,7 +21,7 @@ public sealed record EventDraft(string Kind, EventLevel Level, string Text, stri
     /// <summary>The node that the event names; <see langword="null"/> for the one that records it.</summary>
     public string? Node { get; init; }
 
-    /// <summary>Returns the event.</summary>
+    /// <summary>Returns the finished event. <paramref name="recorder"/> is the name of the recording node.</summary>
     public ClusterEvent ToEvent(string id, DateTimeOffset time, string recorder) =>
         new(id, time, Node ?? recorder, Kind, Level, Truncate(Text), Detail is null ? null : Truncate(Detail));
 

@@ -15,8 +15,8 @@ namespace Diststore.Core.Model.Monitoring;
 public sealed class EventRecorder(string node, Action<EventDraft> record)
 {
     /// <summary>
-    /// The reason of a view that drops the other master at the primary's request. The primary reports the details
-    /// itself.
+    /// The reason that the registry gives for a view that drops the other master at the primary's request. The registry
+    /// records no event for such a view, because the primary records one with the details.
     /// </summary>
     public const string DroppedByPrimary = "the primary lost the other master";
 
@@ -46,7 +46,10 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
             new("left", EventLevel.Info, $"{member} leaves the cluster", "it stops in an orderly way")
         );
 
-    /// <summary>Records that a node was declared dead.</summary>
+    /// <summary>
+    /// Records that a node was declared dead. The event has the same id as that of <see cref="Left"/>, so the end of an
+    /// incarnation is listed once.
+    /// </summary>
     public void Lost(string member, string silo) =>
         RecordSeenByAll(
             $"ended-{silo}",
@@ -113,8 +116,8 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         }
     }
 
-    // Records nothing for a failover to the secondary. The new primary records that, because it knows how long writes
-    // waited.
+    // Records a view that the registry has created. Records nothing for a failover to the secondary. The new primary
+    // records that, because it knows how long writes waited.
     internal void NewView(MasterView? former, MasterView view, string reason)
     {
         if (former is not null && former.History != view.History)
@@ -145,14 +148,15 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
 
     internal void ViewStorageRecovered() => Good(RegistryKind, "The registry's storage works again");
 
-    internal void TookOver(string former, TimeSpan waited) =>
+    internal void TookOver(string formerPrimary, TimeSpan waited) =>
         Warning(
             "took-over",
-            $"{node} took over from {former}",
-            $"{former} stopped answering; writes waited up to {FormatDuration(waited)}"
+            $"{node} took over from {formerPrimary}",
+            $"{formerPrimary} stopped answering; writes waited up to {FormatDuration(waited)}"
         );
 
-    internal void ReceivedRole(string former) => Info("handed-over", $"{former} handed the primary role to {node}");
+    internal void ReceivedRole(string formerPrimary) =>
+        Info("handed-over", $"{formerPrimary} handed the primary role to {node}");
 
     internal void WritesRefused(long epoch, string primary, string reason) =>
         RecordSeenByAll(
@@ -203,16 +207,16 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
 
     internal void Repaired() => Good(DiskKind, $"{node} has repaired its data", "nothing is missing");
 
-    internal void RepairedInPart(string lost) =>
-        Bad(DiskKind, $"{node} has repaired a part of its data", $"it lacks {lost}");
+    internal void RepairedInPart(string lostData) =>
+        Bad(DiskKind, $"{node} has repaired a part of its data", $"it lacks {lostData}");
 
     internal void NotIntact(string difference) => Bad("not-whole", $"The data of {node} is not intact", difference);
 
     internal void Differs(string primary) =>
         Bad("differs", $"The data of {node} differs from that of {primary}", "both check theirs now");
 
-    internal void GivingUpStore(string master) =>
-        Warning("store-given-up", $"{node} starts again without its data", $"that of {master} is intact");
+    internal void GivingUpStore(string intactMaster) =>
+        Warning("store-given-up", $"{node} starts again without its data", $"that of {intactMaster} is intact");
 
     internal void Relaying(string primary, string relay) =>
         Warning(RelayKind, $"{node} does not reach the primary {primary}", $"it calls the primary through {relay}");
@@ -235,6 +239,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
             _ => time.TotalHours.ToString("0 'h'", CultureInfo.InvariantCulture),
         };
 
+    // Info, Good, Warning and Bad each record an event with the EventLevel of that name.
     private void Info(string kind, string text, string? detail = null) =>
         record(new(kind, EventLevel.Info, text, detail));
 

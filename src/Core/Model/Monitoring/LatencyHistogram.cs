@@ -13,7 +13,7 @@ public sealed class LatencyHistogram
 
     private readonly double[] _buckets = new double[Doublings * BucketsPerDoubling];
 
-    /// <summary>Adds the latency of a sample.</summary>
+    /// <summary>Adds a measured latency, which counts <paramref name="weight"/> times.</summary>
     public void Add(TimeSpan latency, double weight)
     {
         double microseconds = Math.Max(1, latency.TotalMicroseconds);

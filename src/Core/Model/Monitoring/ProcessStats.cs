@@ -2,7 +2,7 @@ namespace Diststore.Core.Model.Monitoring;
 
 /// <summary>Numbers of requests, or rates of them per second.</summary>
 /// <param name="Reads">Keys that were read, and listings.</param>
-/// <param name="Hits">Those of them that the process answered without calling another one.</param>
+/// <param name="Hits">The reads that the process answered without calling another one.</param>
 /// <param name="Writes">Requests that write.</param>
 /// <param name="Errors">Reads and writes that failed with a status of 500 or above.</param>
 /// <param name="Bytes">Bytes of responses and of request bodies.</param>
@@ -36,7 +36,9 @@ public readonly record struct KeyStats([property: Id(0)] string Key, [property: 
 /// <param name="ReadSeconds">The 99th percentile of the reads' latencies; <see langword="null"/> without reads.</param>
 /// <param name="WriteSeconds">The same percentile for writes.</param>
 /// <param name="Connections">Open connections of clients.</param>
-/// <param name="KeyReads">Reads per second of all keys, over the same time as <paramref name="Keys"/>.</param>
+/// <param name="KeyReads">
+/// Reads per second of all keys, listed or not, over the same time as <paramref name="Keys"/>.
+/// </param>
 /// <param name="Keys">The keys with the most reads, if requested; at most <see cref="MaxKeys"/>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.processactivity")]
 public sealed record ProcessStats(

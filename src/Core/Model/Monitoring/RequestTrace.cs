@@ -34,7 +34,9 @@ public static class RequestTrace
         return span;
     }
 
-    /// <summary>Adds a step that has ended.</summary>
+    /// <summary>
+    /// Adds a span for a step that has ended. Returns its context, or the parent's if no span was created.
+    /// </summary>
     public static ActivityContext Add(
         ActivityContext parent,
         string name,

@@ -4,7 +4,8 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Model.Protocol;
 
 /// <summary>
-/// Carries the messages of Redis clients between processes, through the primary. Nodes and gateways implement it.
+/// Carries the pub/sub messages of Redis clients between processes, through the primary. Nodes and gateways implement
+/// it.
 /// </summary>
 public interface IMessageBus
 {
@@ -14,9 +15,12 @@ public interface IMessageBus
     ValueTask<MessageReply> ExchangeAsync(MessageRequest request);
 }
 
-/// <summary>A message. It is never stored.</summary>
+/// <summary>A message that a Redis client has published. It is never stored.</summary>
 /// <param name="Channel">Its channel.</param>
-/// <param name="Payload">Its bytes; <see langword="null"/> only to count the subscribers of the channel.</param>
+/// <param name="Payload">
+/// Its content. If it is <see langword="null"/>, nothing is delivered, and the processes only count the subscribers of
+/// the channel.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.message")]
 public sealed record Message([property: Id(0)] byte[] Channel, [property: Id(1)] byte[]? Payload)
 {
@@ -44,9 +48,10 @@ public enum MessageRequestKind
 /// <param name="Kind">The kind of the request.</param>
 /// <param name="Id">The id of the publishing process, or of the link.</param>
 /// <param name="Number">
-/// For a link, the number of the last reply with messages. For a publisher, the number of its requests that ended with
-/// an unknown outcome. The primary refuses a lower number than it has seen, so that messages that were late cannot
-/// arrive after newer ones.
+/// A counter. In a poll, it counts the replies with messages that the link has received, and so confirms the last one.
+/// In a publish request, it counts the publisher's requests that ended with an unknown outcome. Such a request may
+/// still be on its way. The primary refuses a lower count than it has seen, so its messages cannot arrive after newer
+/// ones.
 /// </param>
 /// <param name="Messages">The messages to publish.</param>
 /// <param name="Receivers">For each message of the last reply, the number of its receivers.</param>
@@ -87,7 +92,7 @@ public enum MessageOutcome
 
 /// <summary>The reply to a <see cref="MessageRequest"/>.</summary>
 /// <param name="Outcome">The outcome.</param>
-/// <param name="Link">The new link.</param>
+/// <param name="Link">The id of the link that a <see cref="MessageRequestKind.Join"/> has opened.</param>
 /// <param name="Messages">
 /// The next messages of a link, if there are any. A reply with messages raises the link's
 /// <see cref="MessageRequest.Number"/> by one.
@@ -95,7 +100,7 @@ public enum MessageOutcome
 /// <param name="Receivers">
 /// For each published message, the number of its receivers in all processes that have answered in time.
 /// </param>
-/// <param name="View">The newest view that a node knows, if it is not the primary.</param>
+/// <param name="View">The newest view that the called node knows, if it is not the primary.</param>
 [GenerateSerializer, Immutable, Alias("diststore.messagereply")]
 public sealed record MessageReply(
     [property: Id(0)] MessageOutcome Outcome,

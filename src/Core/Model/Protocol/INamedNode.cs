@@ -10,7 +10,8 @@ namespace Diststore.Core.Model.Protocol;
 public interface INamedNode
 {
     /// <summary>
-    /// Returns the part of a <see cref="IPeer.ReadSnapshotAsync"/> that begins at <paramref name="from"/>.
+    /// Returns further entries of a <see cref="IPeer.ReadSnapshotAsync"/> that did not fit into its reply, from the
+    /// index <paramref name="from"/> on. <paramref name="id"/> is the <see cref="SnapshotReply.ContinuationId"/>.
     /// </summary>
     [Alias("ReadSnapshotRest"), ResponseTimeout(CallTimeouts.Limit)]
     Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from);

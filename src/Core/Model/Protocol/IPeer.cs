@@ -4,12 +4,15 @@ using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Model.Protocol;
 
-/// <summary>The calls that a node accepts only from other nodes and from the registry.</summary>
+/// <summary>
+/// The calls that a node accepts only from other nodes and from the registry. "On the primary" means that the called
+/// node must be the primary.
+/// </summary>
 [Alias("diststore.IPeer")]
 public interface IPeer : INamedNode
 {
     /// <summary>
-    /// Orders a write, on the primary. After a cancellation it drops the write, unless it has evaluated it.
+    /// Orders a write, on the primary. After a cancellation, the primary drops the write if it is still queued.
     /// </summary>
     [Alias("Write"), ResponseTimeout(CallTimeouts.Limit)]
     Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken = default);
@@ -30,7 +33,10 @@ public interface IPeer : INamedNode
     [Alias("ConfirmEpoch"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request);
 
-    /// <summary>Returns the node's state. If <paramref name="write"/> is true, writes to its store first.</summary>
+    /// <summary>
+    /// Returns the node's state. If <paramref name="write"/> is true, the node first writes to its store, to prove that
+    /// its disk works.
+    /// </summary>
     [Alias("Ping"), ResponseTimeout(CallTimeouts.Limit)]
     Task<PingReply> PingAsync(bool write);
 
@@ -47,9 +53,9 @@ public interface IPeer : INamedNode
     Task<LogReply> FindInLogAsync(LogRequest request);
 
     /// <summary>
-    /// Returns exactly these versions, for the repair of a damaged store: up to <c>BatchLimits.MaxRequests</c>, from
-    /// the node's store, its quarantined stores and its copies. Stops at <c>BatchLimits.MaxResponseBytes</c>, but never
-    /// before the first one.
+    /// Returns the entries with exactly these keys and versions, for the repair of a damaged store: up to
+    /// <c>BatchLimits.MaxRequests</c>, from the node's store, its quarantined stores and its copies. Stops at
+    /// <c>BatchLimits.MaxResponseBytes</c>, but never before the first one.
     /// </summary>
     [Alias("ReadVersions"), ResponseTimeout(CallTimeouts.Limit)]
     Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted);
@@ -109,7 +115,7 @@ public interface IPeer : INamedNode
     [Alias("ListFromPrimary"), ResponseTimeout(CallTimeouts.Limit)]
     Task<ListResult?> ListFromPrimaryAsync(ListQuery query);
 
-    /// <summary>Publishes or fetches messages, on the primary.</summary>
+    /// <summary>Publishes or fetches pub/sub messages of Redis clients, on the primary.</summary>
     [Alias("ExchangeOnPrimary"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request);
 

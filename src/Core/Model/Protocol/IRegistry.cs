@@ -4,7 +4,7 @@ namespace Diststore.Core.Model.Protocol;
 
 /// <summary>
 /// The registry, which alone creates views. Calls that return a view return the stored one, whether they were granted
-/// or not. It is <see langword="null"/> if there is none and none could be created.
+/// or not. The result is <see langword="null"/> if no view is stored and none could be created.
 /// </summary>
 [Alias("diststore.IRegistry")]
 public interface IRegistry
@@ -19,8 +19,8 @@ public interface IRegistry
 
     /// <summary>
     /// Returns the stored view. If there is none, elects the first masters. <paramref name="writer"/> is the node that
-    /// is about to write a key, or <see langword="null"/> for a read. The election counts that key as one that the node
-    /// already holds.
+    /// is about to write a key, or <see langword="null"/> for a read. The election looks at how many keys each node
+    /// holds, and counts that key as one that the writer already holds.
     /// </summary>
     [Alias("Elect"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterView?> ElectAsync(string? writer);
@@ -37,15 +37,15 @@ public interface IRegistry
     Task<MasterView?> AddToInSyncAsync(long epoch, MasterId primary, MasterId learner, long sequence);
 
     /// <summary>
-    /// Swaps primary and secondary, for the primary of that epoch. It must have stopped ordering. Refused unless the
-    /// secondary answers that its log reaches <paramref name="sequence"/>.
+    /// Swaps primary and secondary, for the primary of that epoch. The primary must have stopped ordering writes.
+    /// Refused unless the secondary answers that its log reaches <paramref name="sequence"/>.
     /// </summary>
     [Alias("HandOver"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterView?> HandOverAsync(long epoch, MasterId primary, long sequence);
 
     /// <summary>
-    /// Removes a master that is not the primary, at its own request. If it <paramref name="stops"/> and was in sync,
-    /// it may get a restart reservation.
+    /// Removes a master that is not the primary, at its own request. If it is shutting down (<paramref name="stops"/>)
+    /// and was in sync, it may get a restart reservation.
     /// </summary>
     [Alias("Leave"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops);
@@ -112,8 +112,8 @@ public interface IViewStorage
     Task<StoredView> ReadAsync();
 
     /// <summary>
-    /// Replaces the content that was <paramref name="read"/> with a view and a committed position. Returns false if it
-    /// has changed since. After an exception the outcome is unknown.
+    /// Stores a view and a committed position, by compare-and-swap. Returns false if the storage has changed since
+    /// <see cref="ReadAsync"/> returned <paramref name="read"/>. After an exception the outcome is unknown.
     /// </summary>
     Task<bool> TryReplaceAsync(StoredView read, MasterView next, CommittedLog? committed);
 }

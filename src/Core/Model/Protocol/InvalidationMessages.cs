@@ -11,13 +11,15 @@ public readonly record struct ChangedKey([property: Id(0)] string Key, [property
 /// <summary>The changes of a node's data after a position. Copies in other processes are dropped accordingly.</summary>
 /// <param name="History">The history of the data.</param>
 /// <param name="Changes">
-/// The changes after the requested position. Changes after <paramref name="Through"/> may be included, but some may be
-/// missing.
+/// The changes after the requested position. They are complete through <paramref name="Through"/>. The page may also
+/// have some later changes, but not necessarily all.
 /// </param>
 /// <param name="Through">
 /// The position through which the changes are complete. It is never before the requested one.
 /// </param>
-/// <param name="IsComplete">True if these are all changes. <paramref name="Age"/> is valid only in that case.</param>
+/// <param name="IsComplete">
+/// True if the page reaches the node's latest change. <paramref name="Age"/> is valid only in that case.
+/// </param>
 /// <param name="RequiresReset">The position is too old or of another history. Drop all copies first.</param>
 /// <param name="Age">The time since the data was last known to be current.</param>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationpage")]
@@ -50,7 +52,10 @@ public sealed record InvalidationRequest(
 /// <param name="IncarnationId">Its incarnation.</param>
 /// <param name="Number">Numbers the reports of an incarnation, ascending, so that late ones can be ignored.</param>
 /// <param name="HasAny">True if it holds any.</param>
-/// <param name="LastTimestamp">The value from the primary's last reply, which bounds the age of this report.</param>
+/// <param name="LastTimestamp">
+/// The <see cref="InvalidationReply.Timestamp"/> of the primary's last reply. It tells the primary that this report was
+/// made after that time.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.localentriesreport")]
 public sealed record LocalEntriesReport(
     [property: Id(0)] string Node,
@@ -61,13 +66,17 @@ public sealed record LocalEntriesReport(
 );
 
 /// <summary>A time on a primary's monotonic clock, in one view. Only that primary can interpret it.</summary>
+/// <param name="DirectoryId">
+/// The random id of the primary's <c>LocalEntriesDirectory</c>, by which the primary recognizes its own timestamps.
+/// </param>
+/// <param name="At">The timestamp of its clock.</param>
 [GenerateSerializer, Immutable, Alias("diststore.primarytimestamp")]
 public readonly record struct PrimaryTimestamp([property: Id(0)] long DirectoryId, [property: Id(1)] long At);
 
 /// <summary>The reply to an <see cref="InvalidationRequest"/>.</summary>
 /// <param name="View">The primary's view, or the newest one that the node knows.</param>
 /// <param name="Page">The changes. Null if the node is not a verified primary.</param>
-/// <param name="Timestamp">The sender returns this with its next <see cref="LocalEntriesReport"/>.</param>
+/// <param name="Timestamp">The polling node sends this back with its next <see cref="LocalEntriesReport"/>.</param>
 /// <param name="PrimaryClock">The primary's wall clock, for expiry times. Null without a page.</param>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationreply")]
 public sealed record InvalidationReply(
@@ -82,7 +91,10 @@ public sealed record InvalidationReply(
 /// <param name="Since">The position through which the gateway has all changes; <see langword="null"/> at first.</param>
 /// <param name="Wait">How long the node may wait for the next change, at most <see cref="MaxWait"/>.</param>
 /// <param name="MaxAge">If its own data is older than this, the node polls the primary before it replies.</param>
-/// <param name="LastInvalidation">The value from the previous reply.</param>
+/// <param name="LastInvalidation">
+/// The <see cref="GatewayInvalidationReply.LastInvalidation"/> of the previous reply, so that the node does not send
+/// the keys of the same datagrams again.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.gatewayinvalidationrequest")]
 public sealed record GatewayInvalidationRequest(
     [property: Id(0)] Guid History,
@@ -96,13 +108,20 @@ public sealed record GatewayInvalidationRequest(
     public static TimeSpan MaxWait { get; } = TimeSpan.FromSeconds(1);
 }
 
-/// <summary>Counts the invalidation datagrams that one incarnation of a node has relayed.</summary>
+/// <summary>
+/// Counts the invalidation datagrams whose keys one incarnation of a node has passed on to the gateways that poll it.
+/// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationnumber")]
 public readonly record struct InvalidationNumber([property: Id(0)] Guid IncarnationId, [property: Id(1)] long Number);
 
 /// <summary>The reply to a <see cref="GatewayInvalidationRequest"/>.</summary>
-/// <param name="Page">The changes of the node's data, and the keys of relayed datagrams, each sent once.</param>
-/// <param name="LastInvalidation">The gateway sends this back with its next request.</param>
+/// <param name="Page">
+/// The changes of the node's data, and the keys of the invalidation datagrams that the node has received since the
+/// request's <c>LastInvalidation</c>.
+/// </param>
+/// <param name="LastInvalidation">
+/// The number of the last datagram. The gateway sends it back with its next request.
+/// </param>
 /// <param name="IsBusy">
 /// The node did not wait for a change, because too many polls wait. Pause before the next one.
 /// </param>

@@ -66,7 +66,9 @@ public sealed record PrefixDeleteReply(
 /// <summary>The writes that the primary persists and replicates together.</summary>
 /// <param name="Before">The end of the log before this batch.</param>
 /// <param name="Entries">One or more entries, with the batch's epoch and consecutive sequences.</param>
-/// <param name="OrderedAt">The primary's wall clock at that time. The age of tombstones counts from it.</param>
+/// <param name="OrderedAt">
+/// The primary's wall clock when it ordered the batch. The age of tombstones counts from it.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.batch")]
 public sealed record Batch(
     [property: Id(0)] LogPosition Before,
@@ -88,8 +90,8 @@ public sealed record Batch(
 }
 
 /// <summary>
-/// The <see cref="StoreState.Digest"/> of the data at an applied position. It is zero during a sync, when the data
-/// matches no single position.
+/// The <see cref="StoreState.Digest"/> of the data at an applied position. Both fields are zero during a sync, when the
+/// data matches no single position.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.applieddigest")]
 public readonly record struct AppliedDigest([property: Id(0)] LogPosition Position, [property: Id(1)] long Digest);
@@ -98,7 +100,9 @@ public readonly record struct AppliedDigest([property: Id(0)] LogPosition Positi
 /// <param name="View">The primary's view.</param>
 /// <param name="To">The incarnation that the message is for.</param>
 /// <param name="Batch">The batch; <see langword="null"/> if only the committed position is new.</param>
-/// <param name="Commit">The position through which the primary has applied the log.</param>
+/// <param name="Commit">
+/// The position through which the primary has applied the log. It is committed, so the other master may apply it too.
+/// </param>
 /// <param name="Digest">The digest of the primary's data at that position.</param>
 [GenerateSerializer, Immutable, Alias("diststore.replicaterequest")]
 public sealed record ReplicateRequest(
@@ -111,7 +115,7 @@ public sealed record ReplicateRequest(
 
 /// <summary>The reply to a <see cref="ReplicateRequest"/> or an <see cref="AlignRequest"/>.</summary>
 /// <param name="Persisted">
-/// The master holds the log through this position; <see langword="null"/> if it refuses.
+/// The other master has persisted the log through this position; <see langword="null"/> if it refuses.
 /// </param>
 /// <param name="View">The newest view that it knows, if it refuses.</param>
 [GenerateSerializer, Immutable, Alias("diststore.replicatereply")]
@@ -121,6 +125,10 @@ public sealed record ReplicateReply(
 );
 
 /// <summary>Describes the primary's log in a new view. The other master drops entries that are not in it.</summary>
+/// <param name="View">The primary's view.</param>
+/// <param name="To">The incarnation that the message is for.</param>
+/// <param name="Epochs">The epoch history of the primary's log.</param>
+/// <param name="End">The end of the primary's log.</param>
 [GenerateSerializer, Immutable, Alias("diststore.alignrequest")]
 public sealed record AlignRequest(
     [property: Id(0)] MasterView View,
@@ -133,16 +141,16 @@ public sealed record AlignRequest(
 [GenerateSerializer, Immutable, Alias("diststore.confirmrequest")]
 public sealed record ConfirmRequest([property: Id(0)] MasterView View, [property: Id(1)] MasterId To);
 
-/// <summary>A master's yes or no to a request, with the newest view that the sender knows.</summary>
+/// <summary>A master's yes or no to a request, with the newest view that this master knows.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.masterreply")]
 public sealed record MasterReply([property: Id(0)] bool Granted, [property: Id(1)] MasterView? View);
 
-/// <summary>Asks the primary of a view whether its log has a position.</summary>
+/// <summary>Asks the primary of a view whether its log has the position that the caller has applied.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.logrequest")]
 public sealed record LogRequest([property: Id(0)] MasterView View, [property: Id(1)] LogPosition Applied);
 
 /// <summary>
-/// The reply to a <see cref="LogRequest"/>, with the newest view that the node knows if it cannot tell.
+/// The reply to a <see cref="LogRequest"/>. If the node cannot tell, it adds the newest view that it knows.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.logreply")]
 public sealed record LogReply([property: Id(0)] LogPresence Presence, [property: Id(1)] MasterView? View);
@@ -173,11 +181,13 @@ public sealed record LearnerReport(
 /// <param name="IsLeaving">True if it is stopping.</param>
 /// <param name="Learner">Its progress, if it is a learner.</param>
 /// <param name="History">The history of its data.</param>
-/// <param name="SyncPosition">The position from which it can sync by changes; zero if it needs a full sync.</param>
-/// <param name="CompactedThrough">Its store has lost changes up to this sequence.</param>
+/// <param name="SyncPosition">
+/// The position after which it needs only the changes to catch up; zero if it needs a full sync.
+/// </param>
+/// <param name="CompactedThrough">The sequence up to which tombstones may be missing in its store.</param>
 /// <param name="Problems">Why it cannot acknowledge writes; <see langword="null"/> if it is not the primary.</param>
 /// <param name="Url">The URL of its HTTP API.</param>
-/// <param name="Version">Its release.</param>
+/// <param name="Version">The version of its software.</param>
 /// <param name="IsStarting">True if it has not joined the cluster yet.</param>
 /// <param name="HasSteppedDown">True if this incarnation gave up its role as a master at an operator's request.</param>
 /// <param name="ClusterIdentity">The cluster that its store belongs to; empty if there is none yet.</param>
@@ -190,9 +200,9 @@ public sealed record LearnerReport(
 /// The applied position at which its last scrub found its store intact; zero for none.
 /// </param>
 /// <param name="IsEligible">True if its settings allow it to become a master.</param>
-/// <param name="Clock">Its time of day.</param>
+/// <param name="Clock">The time on its wall clock.</param>
 /// <param name="FreeBytes">The free bytes of its disk; <see langword="null"/> if they are unknown.</param>
-/// <param name="LiveBytes">The bytes of the keys and values in its store.</param>
+/// <param name="LiveBytes">The total size of the keys and values in its store.</param>
 /// <param name="Reached">The masters that it has just reached directly; <see langword="null"/> for none.</param>
 [GenerateSerializer, Immutable, Alias("diststore.pingreply")]
 public sealed record PingReply(
@@ -256,7 +266,8 @@ public sealed record PingReply(
 
 /// <summary>
 /// Starts a learner's sync. <paramref name="SyncedThrough"/> is the position through which it has all data.
-/// <paramref name="Attempt"/> numbers its starts, so that a late stream request of an earlier one is recognized.
+/// <paramref name="Attempt"/> counts the syncs that the learner has started. With it, the primary recognizes a late
+/// <see cref="StreamRequest"/> of an earlier sync.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.syncstartrequest")]
 public sealed record SyncStartRequest(
@@ -284,7 +295,14 @@ public enum SyncKind
 [GenerateSerializer, Immutable, Alias("diststore.syncstartreply")]
 public sealed record SyncStartReply([property: Id(0)] SyncKind Kind, [property: Id(1)] MasterView? View);
 
-/// <summary>Requests a page of a full sync, after a key; from the start if that is <see langword="null"/>.</summary>
+/// <summary>Requests a page of a full sync.</summary>
+/// <param name="View">The learner's view.</param>
+/// <param name="From">The learner.</param>
+/// <param name="After">The key after which the page begins; <see langword="null"/> for the first page.</param>
+/// <param name="FirstSequence">
+/// The primary's applied sequence when the first page was read. The learner will need the changes after it, so the
+/// primary keeps their tombstones.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.syncpagerequest")]
 public sealed record SyncPageRequest(
     [property: Id(0)] MasterView View,
@@ -309,7 +327,7 @@ public sealed record SyncChangesRequest(
 
 /// <summary>
 /// A page of changes. <paramref name="Page"/> is <see langword="null"/> if the request was refused,
-/// or if the changes are compacted.
+/// or if tombstones that the learner needs were purged (<paramref name="IsCompacted"/>).
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.syncchangesreply")]
 public sealed record SyncChangesReply(
@@ -318,7 +336,10 @@ public sealed record SyncChangesReply(
     [property: Id(2)] MasterView? View
 );
 
-/// <summary>Requests all batches after the learner's applied position.</summary>
+/// <summary>
+/// Requests all batches after the learner's applied position. <paramref name="Attempt"/> is that of the learner's
+/// <see cref="SyncStartRequest"/>.
+/// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.streamrequest")]
 public sealed record StreamRequest(
     [property: Id(0)] MasterView View,
@@ -332,7 +353,9 @@ public sealed record StreamRequest(
 /// <param name="MaxAge">The maximum age of the answer.</param>
 /// <param name="IsStrong">True if the node must first verify that it is still the primary.</param>
 /// <param name="MinSequence">The answer must include all writes through this sequence.</param>
-/// <param name="IncludesLocalHolders">True if the primary names the nodes that may hold the key local-only.</param>
+/// <param name="IncludesLocalHolders">
+/// True if the primary must name the nodes that may hold the key as a local-only entry.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.fetchrequest")]
 public sealed record FetchRequest(
     [property: Id(0)] string Key,
@@ -348,7 +371,7 @@ public enum FetchStatus
     /// <summary>The reply has the entry.</summary>
     Found = 0,
 
-    /// <summary>The key does not exist. Only a verified primary says this.</summary>
+    /// <summary>The key does not exist. Only a node that has verified that it is still the primary says this.</summary>
     NotFound = 1,
 
     /// <summary>The node cannot tell.</summary>
@@ -383,7 +406,7 @@ public sealed record LocalReply([property: Id(0)] Entry? Entry);
 
 /// <summary>The reply to a <see cref="ChangesQuery"/>.</summary>
 /// <param name="Page">The changes; <see langword="null"/> if the node is not a ready primary.</param>
-/// <param name="IsGone">The position is compacted, or of another history.</param>
+/// <param name="IsGone">The watcher cannot continue from its token, see <see cref="ChangesOutcome.Gone"/>.</param>
 /// <param name="View">The newest view that the node knows.</param>
 /// <param name="IsBusy">The primary already reads changes for too many watchers.</param>
 [GenerateSerializer, Immutable, Alias("diststore.watchreply")]

@@ -15,7 +15,10 @@ public enum SnapshotStatus
     /// <summary>The primary already reads or holds too many snapshots.</summary>
     Busy = 2,
 
-    /// <summary>Each attempt found expired entries, whose tombstones had to be written first.</summary>
+    /// <summary>
+    /// The primary gave up: each of its attempts found expired entries among the keys, which it has to delete before it
+    /// answers.
+    /// </summary>
     WritesPending = 3,
 }
 
@@ -26,7 +29,7 @@ public enum SnapshotStatus
 /// </summary>
 /// <param name="Status">The outcome.</param>
 /// <param name="Entries">The first entries; <see langword="null"/> for a key that does not exist.</param>
-/// <param name="Count">The number of all entries.</param>
+/// <param name="Count">The number of entries in the whole result, including those that are not in this reply.</param>
 /// <param name="Node">The node that holds the other entries.</param>
 /// <param name="ContinuationId">The id to fetch the other entries by, if there are any.</param>
 /// <param name="Age">The time since this was last known to be current.</param>

@@ -25,13 +25,15 @@ public interface IQuarantine
     void Delete(QuarantinedStore store);
 
     /// <summary>
-    /// Returns exactly this version from a quarantined store; <see langword="null"/> if none has it or can read it.
+    /// Returns the entry with exactly this key and version from a quarantined store; <see langword="null"/> if none has
+    /// it or can read it.
     /// </summary>
     ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted);
 
     /// <summary>
-    /// Returns the next rows in the change indexes of the quarantined stores, in the order of their sequences, at most
-    /// <c>BatchLimits.MaxRequests</c>. Empty at the end.
+    /// Returns the rows after the sequence <paramref name="after"/> in the change indexes of the quarantined stores, in
+    /// the order of their sequences, at most <c>BatchLimits.MaxRequests</c>. Empty at the end. A change index has the
+    /// sequence of each key's latest change.
     /// </summary>
     ValueTask<KeyVersion[]> ReadIndexAsync(long after);
 
@@ -57,8 +59,8 @@ public interface IRepairSource
     IReadOnlyList<string> Nodes { get; }
 
     /// <summary>
-    /// Returns exactly these versions, in their order; <see langword="null"/> for those that no node has. It may return
-    /// fewer, but at least one.
+    /// Returns the entries with exactly these keys and versions, in their order; <see langword="null"/> for those that
+    /// no node has. It may return fewer, but at least one.
     /// </summary>
     Task<IReadOnlyList<Entry?>> ReadVersionsAsync(IReadOnlyList<KeyVersion> wanted);
 
@@ -69,5 +71,5 @@ public interface IRepairSource
     Task<KeyVersion[]> ReadIndexAsync(string node, long after);
 }
 
-/// <summary>Stops a node whose store has to be quarantined. It can start again with an empty one.</summary>
+/// <summary>Stops a node whose store has to be quarantined. The node can start again with an empty one.</summary>
 public sealed class StoreQuarantinedException(string message) : Exception(message);

@@ -8,7 +8,8 @@ namespace Diststore.Core.Model.Stores;
 
 /// <summary>
 /// The store of a node. It holds the applied entries with their change index, the pending batches, the newest view, the
-/// epoch history, and, separately, the local-only entries.
+/// epoch history, and, separately, the local-only entries. The change index lists each key under the sequence of its
+/// latest change.
 /// <para>
 /// Write operations run in the order of the calls. Each is atomic, and most are durable once their task completes. A
 /// crash may undo operations that can be repeated: applying batches (they are pending again), writing pages of an
@@ -44,12 +45,16 @@ public interface IStore : IAsyncDisposable
     Task WriteBackupAsync(Stream destination, CancellationToken cancellationToken);
 
     /// <summary>
-    /// Stores a view if it is newer than the stored one, and raises the highest epoch to it. If the view is of another
-    /// history and this store's node is its primary, the store's data becomes the start of that history.
+    /// Stores a view if it is newer than the stored one, and raises the highest epoch seen to the view's epoch. If the
+    /// view is of another history and this store's node is its primary (<paramref name="asPrimary"/>), the store's data
+    /// becomes the start of that history.
     /// </summary>
     ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary);
 
-    /// <summary>Leaves the cluster, see <see cref="StoreState.WithoutView"/>.</summary>
+    /// <summary>
+    /// Drops the view, so that the store no longer belongs to its former cluster. See
+    /// <see cref="StoreState.WithoutView"/>.
+    /// </summary>
     ValueTask ForgetViewAsync(long epoch, Guid cluster);
 
     /// <summary>
@@ -80,13 +85,16 @@ public interface IStore : IAsyncDisposable
     ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history);
 
     /// <summary>
-    /// Writes a page of a full sync. Its entries replace existing ones of any version, and keys of its range that it
-    /// lacks are removed. One call removes a bounded number of keys: repeat the call while it returns
-    /// <see cref="PageOutcome.Partial"/>.
+    /// Writes a page of a full sync. The page covers the range of keys that follows <paramref name="after"/>. Its
+    /// entries replace stored ones of any version, and stored keys of that range that the page lacks are removed. One
+    /// call removes a bounded number of keys: repeat the call while it returns <see cref="PageOutcome.Partial"/>.
     /// </summary>
     ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page);
 
-    /// <summary>Writes a page of changes. Only the last page, which is complete, moves the applied position.</summary>
+    /// <summary>
+    /// Writes a page of changes. Only the last page (<see cref="ChangePage.IsComplete"/>) moves the applied position.
+    /// Returns <see langword="false"/> if a higher epoch than <paramref name="epoch"/> was seen.
+    /// </summary>
     ValueTask<bool> WriteChangesAsync(long epoch, ChangePage page);
 
     /// <summary>
@@ -118,7 +126,9 @@ public interface IStore : IAsyncDisposable
     /// <summary>Reads like <see cref="ReadManyAsync"/>, but all keys from one snapshot.</summary>
     ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes);
 
-    /// <summary>Reads the heads of many applied entries, tombstones included. Reads no large value.</summary>
+    /// <summary>
+    /// Reads many applied entries without their values (their heads), tombstones included. Reads no large value.
+    /// </summary>
     ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys);
 
     /// <summary>Reads applied entries in key order from one snapshot.</summary>
@@ -145,7 +155,7 @@ public interface IStore : IAsyncDisposable
     /// Scrubs the next rows: compares the content of the store with <see cref="StoreState.Digest"/>. Returns
     /// <see langword="null"/> until the pass is complete. One caller at a time.
     /// </summary>
-    /// <param name="restart">True if a new pass begins. It does not see later writes.</param>
+    /// <param name="restart">True to begin a new pass. A pass reads the store as it was at its beginning.</param>
     ValueTask<ScrubResult?> ScrubAsync(bool restart);
 
     /// <summary>
@@ -183,7 +193,7 @@ public sealed class StoreFailedException : Exception
     public StoreFailedException() { }
 }
 
-/// <summary>The position of an unfinished full sync.</summary>
+/// <summary>The progress of an unfinished full sync.</summary>
 /// <param name="After">The last key written, or <see langword="null"/>.</param>
 /// <param name="FirstSequence">The primary's applied sequence when the first page was read.</param>
 public sealed record SyncCursor(string? After, long FirstSequence);
@@ -215,7 +225,10 @@ public sealed record KeyScan(string Prefix, string? After, int MaxKeys, int MaxB
 /// <summary>The result of writing a page of a full sync.</summary>
 public enum PageOutcome
 {
-    /// <summary>The page was refused: a higher epoch was seen, or the page does not continue at the cursor.</summary>
+    /// <summary>
+    /// The page was refused: a higher epoch was seen, or the page does not continue at the store's
+    /// <see cref="SyncCursor"/>.
+    /// </summary>
     Refused = 0,
 
     /// <summary>Some keys that the page lacks are removed, others are left. Repeat the call.</summary>
@@ -251,7 +264,9 @@ public sealed record HeadScan(
     /// </summary>
     public Guid? Snapshot { get; init; }
 
-    /// <summary>The first key to scan. Internal rows are skipped.</summary>
+    /// <summary>
+    /// The lowest key that the scan can return. Without a prefix, it is the first key after the internal rows.
+    /// </summary>
     public string First => Prefix.Length == 0 ? InternalKeys.FirstUserKey : Prefix;
 }
 
@@ -305,7 +320,7 @@ public sealed record KeyPage(
 /// The sequence up to which <see cref="StoreState.Idempotency"/> is expired.
 /// </param>
 /// <param name="ShortIdempotencyExpiredThrough">
-/// The same sequence for <see cref="StoreState.ShortIdempotency"/>.
+/// The corresponding sequence for <see cref="StoreState.ShortIdempotency"/>.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.changepage")]
 public sealed record ChangePage(
@@ -338,6 +353,6 @@ public sealed record ChangeIndexPage(
     long CompactedThrough
 )
 {
-    /// <summary>The approximate limit of the keys of one page, in bytes.</summary>
+    /// <summary>The approximate limit for the total size of the keys of one page, in bytes.</summary>
     public const int MaxBytes = 1 << 20;
 }

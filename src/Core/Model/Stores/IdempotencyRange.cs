@@ -3,12 +3,14 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Model.Stores;
 
 /// <summary>The state of one kind of idempotency records in a store: the short-lived ones, or the others.</summary>
-/// <param name="Count">Their number, including expired ones.</param>
-/// <param name="ExpiredThrough">The sequence up to which they are expired.</param>
+/// <param name="Count">The number of these records, including expired ones that are not removed yet.</param>
+/// <param name="ExpiredThrough">The records that were written up to this sequence have expired.</param>
 /// <param name="PurgedThrough">The sequence up to which expired ones are removed.</param>
 public readonly record struct IdempotencyRange(long Count = 0, long ExpiredThrough = 0, long PurgedThrough = 0)
 {
-    /// <summary>Returns the range after more records have expired.</summary>
+    /// <summary>
+    /// Returns the state after the records up to the sequence <paramref name="through"/> have expired.
+    /// </summary>
     public IdempotencyRange WithExpired(long through) =>
         this with
         {
@@ -23,7 +25,7 @@ public readonly record struct IdempotencyRange(long Count = 0, long ExpiredThrou
 /// <param name="IsEmpty">True if the store has no records of this kind, so that no scan is needed.</param>
 public readonly record struct IdempotencyPurge(bool IsShort, long After, long End, bool IsEmpty)
 {
-    /// <summary>Returns whether a key belongs to a record of the kind that this purge removes.</summary>
+    /// <summary>Returns whether a row key belongs to a record of the kind that this purge removes.</summary>
     public bool Covers(string key) =>
         IsShort ? InternalKeys.IsShortIdempotencyRecord(key) : InternalKeys.IsIdempotencyRecord(key);
 }

@@ -13,7 +13,8 @@ public enum QuarantineReason
     LostWrites = 1,
 
     /// <summary>
-    /// A repaired or restored store replaces it. It is deleted at once, except for its local-only entries.
+    /// A repaired or restored store replaces this one. This one is deleted at once, but its local-only entries are
+    /// kept.
     /// </summary>
     Replaced = 2,
 }

@@ -17,19 +17,23 @@ namespace Diststore.Core.Model.Stores;
 /// <param name="Pending">The persisted batches after the applied position, in log order.</param>
 /// <param name="CompactedThrough">The sequence up to which tombstones may be missing.</param>
 /// <param name="IsFullySynced">False during an unfinished full sync.</param>
-/// <param name="Cursor">The position of an unfinished full sync.</param>
+/// <param name="Cursor">The progress of an unfinished full sync: the key after which it continues.</param>
 /// <param name="Candidate">The learner that this primary asked the registry to add to the in-sync set.</param>
 /// <param name="Entries">The number of applied entries, without tombstones and internal rows.</param>
 /// <param name="LocalEntries">The number of local-only entries.</param>
 /// <param name="LiveBytes">The size of the applied entries in bytes: their keys in UTF-8, and their values.</param>
 /// <param name="LocalBytes">The size of the local-only entries, counted alike.</param>
-/// <param name="SyncedThrough">The position up to which an unfinished sync has pulled changes.</param>
+/// <param name="SyncedThrough">
+/// The position up to which an unfinished sync has fetched changes; <see langword="null"/> at other times.
+/// </param>
 /// <param name="CandidateEpoch">The epoch in which this primary asked to add <paramref name="Candidate"/>.</param>
 /// <param name="Idempotency">
 /// The idempotency records that are kept for <c>NodeSettings.IdempotencyRetention</c>.
 /// </param>
 /// <param name="ShortIdempotency">The short-lived idempotency records.</param>
-/// <param name="ShortIdempotencyBytes">The size of their keys and values in bytes.</param>
+/// <param name="ShortIdempotencyBytes">
+/// The size of the keys and values of the short-lived idempotency records, in bytes.
+/// </param>
 /// <param name="ClusterIdentity">
 /// The <see cref="Views.ClusterIdentity"/>; empty before the store belongs to a cluster.
 /// </param>
@@ -61,8 +65,9 @@ public sealed record StoreState(
     long Digest = 0
 )
 {
-    // The epochs after a backup may have been used already. Skipping some ensures that none is used twice.
-    private const int EpochsSkipped = 1000;
+    // A store that is restored from a backup, or leaves its cluster, skips this many epochs. The former masters may
+    // have used the epochs after its highest one, and an epoch that is used twice would give two writes one version.
+    private const int SkippedEpochs = 1000;
 
     /// <summary>The state of a new store.</summary>
     public static StoreState Empty { get; } =
@@ -83,8 +88,8 @@ public sealed record StoreState(
             LocalBytes: 0
         );
 
-    // Bytes on disk that an idempotency record needs besides its key and value: the head of its row, its row in the
-    // change index, and what the engine adds to both.
+    // Bytes on disk that an idempotency record needs besides its key and value: the header of its row, its row in the
+    // change index, and what RocksDB adds to both.
     private const int IdempotencyOverheadBytes = 90;
 
     /// <summary>The approximate size of all short-lived idempotency records on disk, in bytes.</summary>
@@ -94,7 +99,7 @@ public sealed record StoreState(
     public LogPosition Last => Pending.Count > 0 ? Pending[^1].Last : Applied;
 
     /// <summary>
-    /// The digest with the applied position. It is zero during a sync, when the data matches no single position.
+    /// The digest with the applied position. Both are zero during a sync, when the data matches no single position.
     /// </summary>
     public AppliedDigest AppliedDigest =>
         IsFullySynced && SyncedThrough is null ? new AppliedDigest(Applied, Digest) : default;
@@ -114,7 +119,8 @@ public sealed record StoreState(
     }
 
     /// <summary>
-    /// Decides whether a local-only entry may be written. A write that needs no additional space is always allowed.
+    /// Decides whether a local-only entry may be written, and returns the outcome of that write. A write that needs no
+    /// additional space is always allowed.
     /// </summary>
     /// <param name="oldBytes">The size of the entry that it replaces, if any.</param>
     /// <param name="bytes">Its own size.</param>
@@ -151,8 +157,9 @@ public sealed record StoreState(
             return AppendStatus.StaleEpoch;
         }
 
-        bool fitsLog = batch.Before == Last || IsInLog(batch);
-        return IsFullySynced && fitsLog ? AppendStatus.Persisted : AppendStatus.Gap;
+        // A batch that is in the log already is a repeated request, and counts as persisted.
+        bool continuesOrRepeatsLog = batch.Before == Last || IsInLog(batch);
+        return IsFullySynced && continuesOrRepeatsLog ? AppendStatus.Persisted : AppendStatus.Gap;
     }
 
     private bool IsInLog(Batch batch) =>
@@ -256,15 +263,17 @@ public sealed record StoreState(
     /// </summary>
     /// <param name="view">The view.</param>
     /// <param name="asPrimary">True if the store's node is its primary.</param>
-    /// <param name="highest">Finds the highest version in the store. Called only if a new history starts.</param>
-    public StoreState WithView(MasterView view, bool asPrimary, Func<LogPosition> highest)
+    /// <param name="findHighestVersion">
+    /// Finds the highest version in the store. Called only if a new history starts.
+    /// </param>
+    public StoreState WithView(MasterView view, bool asPrimary, Func<LogPosition> findHighestVersion)
     {
         ArgumentNullException.ThrowIfNull(view);
-        ArgumentNullException.ThrowIfNull(highest);
+        ArgumentNullException.ThrowIfNull(findHighestVersion);
         StoreState next = this;
         if (asPrimary && view.Epoch >= HighestEpoch && view.History != History)
         {
-            next = StartHistory(view, highest());
+            next = StartHistory(view, findHighestVersion());
         }
 
         if (View is null || view.Epoch > View.Epoch)
@@ -272,6 +281,7 @@ public sealed record StoreState(
             next = next with { View = view };
         }
 
+        // A newer view settles the request to add the candidate: the registry has granted it, or never will.
         if (view.Epoch > CandidateEpoch)
         {
             next = next with { Candidate = null };
@@ -293,7 +303,8 @@ public sealed record StoreState(
 
     /// <summary>
     /// Returns the state at the start of a sync, or <see langword="null"/> if it must not start: a higher epoch was
-    /// seen, or an unfinished full sync would continue with changes. A full sync continues an unfinished one.
+    /// seen, or the caller asks for changes only although a full sync has not fetched all its pages. A full sync
+    /// resumes an unfinished full sync of the same history at its cursor.
     /// </summary>
     public StoreState? StartSync(long epoch, SyncKind kind, Guid history)
     {
@@ -309,6 +320,7 @@ public sealed record StoreState(
 
         if (kind == SyncKind.Changes)
         {
+            // SyncedThrough is set once a full sync has all its pages, and fetches the changes made meanwhile.
             bool needsFullSync = !IsFullySynced && SyncedThrough is null;
             return needsFullSync ? null : this with { Pending = ImmutableList<Batch>.Empty };
         }
@@ -324,14 +336,16 @@ public sealed record StoreState(
             IsFullySynced = false,
             Cursor = cursor,
             SyncedThrough = null,
+            // The pages may bring expired records with any sequence, so the purge must start over.
             Idempotency = Idempotency with { PurgedThrough = 0 },
             ShortIdempotency = ShortIdempotency with { PurgedThrough = 0 },
         };
     }
 
     /// <summary>
-    /// Decides whether a page of a full sync may be written. The page must not be of a lower epoch, and must continue
-    /// at the cursor.
+    /// Decides whether a page of a full sync may be written. The request's epoch must not be below the highest one
+    /// seen. <paramref name="after"/>, the key after which the page begins, must be that of the <see cref="Cursor"/>,
+    /// or null for a first page.
     /// </summary>
     public PageDecision EvaluatePage(long epoch, string? after, KeyPage page)
     {
@@ -352,8 +366,8 @@ public sealed record StoreState(
             return new PageDecision(IsAccepted: false, this);
         }
 
-        // If the primary has compacted changes since the first page, this sync would miss deletes. Dropping the cursor
-        // makes the next sync start with the first page.
+        // If the primary has purged tombstones that are newer than the first page, this sync would miss those deletes.
+        // Dropping the cursor makes the next sync start with the first page.
         if (page.CompactedThrough > Cursor.FirstSequence)
         {
             return new PageDecision(IsAccepted: false, this with { Cursor = null });
@@ -362,11 +376,12 @@ public sealed record StoreState(
         return new PageDecision(IsAccepted: true, this);
     }
 
-    /// <summary>Returns the state after a page was written.</summary>
+    /// <summary>Returns the state after a page of a full sync was written.</summary>
     public StoreState AfterPage(string? after, KeyPage page)
     {
         ArgumentNullException.ThrowIfNull(page);
         long firstSequence = after is null ? page.Applied.Sequence : Cursor!.FirstSequence;
+        // With the last page, this store lacks the same tombstones as the primary, so it takes over its limit.
         long compactedThrough = page.HasMore ? CompactedThrough : page.CompactedThrough;
         var cursor = new SyncCursor(page.LastKey(after), firstSequence);
         return this with { Cursor = cursor, CompactedThrough = compactedThrough };
@@ -404,8 +419,8 @@ public sealed record StoreState(
     }
 
     /// <summary>
-    /// Returns the last sequence whose tombstone may be removed, if those from <paramref name="keepFrom"/> on are
-    /// needed. Entries after the applied position belong to an unfinished sync and are kept.
+    /// Returns the last sequence whose tombstone may be removed. A learner still needs the tombstones from
+    /// <paramref name="keepFrom"/> on. Entries after the applied position belong to an unfinished sync and are kept.
     /// </summary>
     public long CompactableThrough(long keepFrom) => Math.Min(keepFrom - 1, Applied.Sequence);
 
@@ -463,8 +478,8 @@ public sealed record StoreState(
     /// hold entries beyond its applied position, and lack earlier ones.
     /// </summary>
     /// <param name="view">The first view of the new history.</param>
-    /// <param name="highest">The highest version in the store.</param>
-    public StoreState StartHistory(MasterView view, LogPosition highest)
+    /// <param name="highestVersion">The highest version in the store.</param>
+    public StoreState StartHistory(MasterView view, LogPosition highestVersion)
     {
         ArgumentNullException.ThrowIfNull(view);
         StoreState started = this with
@@ -474,14 +489,14 @@ public sealed record StoreState(
             Cursor = null,
             SyncedThrough = null,
         };
-        bool hasEntriesBeyondApplied = highest.Sequence > Applied.Sequence;
+        bool hasEntriesBeyondApplied = highestVersion.Sequence > Applied.Sequence;
         if (hasEntriesBeyondApplied)
         {
             // The log continues at a new position after the highest entry, so no sequence is used twice. Learners and
             // watchers cannot continue from an earlier position, because changes may be missing. But pending batches
             // that follow the highest entry keep their positions, so a watcher that has seen one can continue.
-            ImmutableList<Batch> pending = PendingAfter(highest);
-            LogPosition start = pending.Count > 0 ? highest : new LogPosition(view.Epoch, highest.Sequence + 1);
+            ImmutableList<Batch> pending = PendingAfter(highestVersion);
+            LogPosition start = pending.Count > 0 ? highestVersion : new LogPosition(view.Epoch, highestVersion.Sequence + 1);
             started = started with
             {
                 Epochs = Epochs.With(start.Epoch, start.Sequence),
@@ -496,7 +511,8 @@ public sealed record StoreState(
             return started;
         }
 
-        // All idempotency records expire, because some of their writes may be missing.
+        // The store was in the middle of a sync, so it may have an idempotency record without the write that the record
+        // reports as done. Therefore all records expire.
         return started with
         {
             Idempotency = started.Idempotency with { ExpiredThrough = started.Last.Sequence },
@@ -509,14 +525,16 @@ public sealed record StoreState(
     /// skips the epochs that may have been used after the backup.
     /// </summary>
     /// <param name="history">The random id of the new history.</param>
-    /// <param name="skipped">More epochs to skip. Random, because the same backup may be restored twice.</param>
+    /// <param name="extraEpochs">
+    /// More epochs to skip. Random, so that two clusters that are restored from the same backup use different epochs.
+    /// </param>
     /// <param name="cluster">The random identity of the new cluster.</param>
-    public StoreState Restored(Guid history, int skipped, Guid cluster)
+    public StoreState Restored(Guid history, int extraEpochs, Guid cluster)
     {
-        ArgumentOutOfRangeException.ThrowIfNegative(skipped);
+        ArgumentOutOfRangeException.ThrowIfNegative(extraEpochs);
         return Empty with
         {
-            HighestEpoch = HighestEpoch + EpochsSkipped + skipped,
+            HighestEpoch = HighestEpoch + SkippedEpochs + extraEpochs,
             History = history,
             Epochs = Epochs,
             Applied = Applied,
@@ -532,16 +550,18 @@ public sealed record StoreState(
     }
 
     /// <summary>
-    /// Describes the store that was built from what can be read of this one, and from other nodes. If it is complete,
-    /// it keeps the id of this store. Otherwise it gets a new id and counts as not fully synced, so that it becomes the
-    /// primary only in a forced election.
+    /// Describes the new store that a repair has built from the readable rows of this damaged one, and from other
+    /// nodes. If the new store is complete, it keeps the id of this store. Otherwise it gets a new id and counts as not
+    /// fully synced, so that it becomes the primary only in a forced election.
     /// </summary>
     /// <param name="id">The id of this store.</param>
-    /// <param name="newId">A random id.</param>
+    /// <param name="newId">The random id that the new store gets if it is not complete.</param>
     /// <param name="built">The counts and the digest of the new store.</param>
     /// <param name="isLogIntact">True if this state and its pending batches include the end of the log.</param>
-    /// <param name="isIndexIntact">True if the current version of each key was found. If only tombstones are missing,
-    /// the store is complete, but no node can sync only changes from it.</param>
+    /// <param name="isIndexIntact">
+    /// True if the repair found the latest change of each key, tombstones included. If only tombstones are missing, the
+    /// new store still counts as complete. But a learner then needs a full sync from it.
+    /// </param>
     public RepairedStore Repaired(Guid id, Guid newId, StoreState built, bool isLogIntact, bool isIndexIntact)
     {
         ArgumentNullException.ThrowIfNull(built);
@@ -590,7 +610,7 @@ public sealed record StoreState(
 
         return this with
         {
-            HighestEpoch = HighestEpoch + EpochsSkipped,
+            HighestEpoch = HighestEpoch + SkippedEpochs,
             View = null,
             Candidate = null,
             CandidateEpoch = 0,
@@ -598,7 +618,8 @@ public sealed record StoreState(
         };
     }
 
-    // Returns the pending batches that continue at a new applied position. Others may have arrived during the sync.
+    // Returns the pending batches that continue the log after a new applied position. Batches that arrived during a
+    // sync can lie before that position, or not connect to it. Those are left out.
     private ImmutableList<Batch> PendingAfter(LogPosition applied)
     {
         int next = Pending.FindIndex(batch => batch.Before == applied);

@@ -46,6 +46,7 @@ internal static class ClusterIdentity
     // Running masters decide. Without masters, the nodes with replicated data decide. Without those, all nodes do.
     private static IReadOnlyCollection<PingReply> SelectDecidingNodes(IReadOnlyCollection<PingReply> replies)
     {
+        // Every role other than Copies is that of a master.
         PingReply[] masters = [.. replies.Where(static reply => reply.Role != NodeRole.Copies)];
         if (masters.Length > 0)
         {

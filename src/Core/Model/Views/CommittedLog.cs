@@ -6,7 +6,8 @@ namespace Diststore.Core.Model.Views;
 /// <summary>
 /// The committed position that the registry knows and stores. Writes up to it may have been acknowledged, so every
 /// store in sync has them. If the log of such a store ends earlier, its disk has lost writes, and it must not become
-/// the primary. A caller must read this position before it reads the log that it compares with it.
+/// the primary. A caller must read this position first, and the end of the store's log afterwards. Otherwise writes
+/// that were committed in between would seem to be lost.
 /// </summary>
 /// <param name="History">The history that the position belongs to.</param>
 /// <param name="Position">The newest position that a node has reported as applied.</param>
@@ -19,24 +20,27 @@ public sealed record CommittedLog(
 )
 {
     /// <summary>
-    /// Returns the known position if it is newer in that history than the stored one; otherwise the stored one.
+    /// Returns the newer of two committed positions of a history: <paramref name="stored"/>, which the caller has kept
+    /// so far, and <paramref name="observed"/>. An observed position of another history is ignored.
     /// </summary>
-    internal static CommittedLog? Newest(Guid history, CommittedLog? stored, CommittedLog? known)
+    internal static CommittedLog? Newest(Guid history, CommittedLog? stored, CommittedLog? observed)
     {
-        if (known is null || known.History != history)
+        if (observed is null || observed.History != history)
         {
             return stored;
         }
 
         if (stored is null || stored.History != history)
         {
-            return known;
+            return observed;
         }
 
-        return known.Position > stored.Position ? known : stored;
+        return observed.Position > stored.Position ? observed : stored;
     }
 
-    /// <summary>Returns the newest position after a round of pings.</summary>
+    /// <summary>
+    /// Returns the newest committed position of a history: the known one, or one from a round of pings.
+    /// </summary>
     internal static CommittedLog? AfterPings(
         CommittedLog? known,
         Guid history,

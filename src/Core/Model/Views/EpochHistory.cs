@@ -25,9 +25,9 @@ public enum LogPresence
 
 /// <summary>
 /// The first sequence of each epoch, ascending; like Kafka's leader epoch cache. Epochs without writes are left out.
-/// Within a history each sequence belongs to exactly one epoch. A log position with another epoch is therefore from a
-/// discarded log. Only the latest <see cref="MaxEpochs"/> are kept: positions before them are unknown, and a reader
-/// that continues from such a position has to start over.
+/// Within one line of writes (a history), each sequence belongs to exactly one epoch. A log position with another epoch
+/// is therefore from a discarded log. Only the latest <see cref="MaxEpochs"/> are kept: positions before them are
+/// unknown, and a reader that continues from such a position has to start over.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.epochhistory")]
 public sealed record EpochHistory([property: Id(0)] ImmutableArray<EpochStart> Starts)
@@ -35,10 +35,10 @@ public sealed record EpochHistory([property: Id(0)] ImmutableArray<EpochStart> S
     /// <summary>The number of epochs kept. Each page of a sync contains them, so there must be few.</summary>
     public const int MaxEpochs = 1024;
 
-    /// <summary>The history of an empty log.</summary>
+    /// <summary>The epoch history of an empty log.</summary>
     public static EpochHistory Empty { get; } = new(ImmutableArray<EpochStart>.Empty);
 
-    /// <summary>Returns this history after a batch of that epoch was appended.</summary>
+    /// <summary>Returns this epoch history after a batch of that epoch was appended.</summary>
     public EpochHistory With(long epoch, long firstSequence)
     {
         if (Starts.Length > 0 && Starts[^1].Epoch == epoch)
@@ -47,8 +47,8 @@ public sealed record EpochHistory([property: Id(0)] ImmutableArray<EpochStart> S
         }
 
         int excess = Math.Max(0, Starts.Length + 1 - MaxEpochs);
-        ImmutableArray<EpochStart> newest = Starts.RemoveRange(0, excess);
-        return new EpochHistory(newest.Add(new EpochStart(epoch, firstSequence)));
+        ImmutableArray<EpochStart> keptStarts = Starts.RemoveRange(0, excess);
+        return new EpochHistory(keptStarts.Add(new EpochStart(epoch, firstSequence)));
     }
 
     /// <summary>Returns whether the log up to <paramref name="last"/> contains a position.</summary>

@@ -29,7 +29,10 @@ public sealed record MasterId(
 /// <param name="Primary">The master that orders all writes.</param>
 /// <param name="Other">The secondary or the learner; <see langword="null"/> if no node is eligible.</param>
 /// <param name="OtherInSync">True if <paramref name="Other"/> is in the in-sync set.</param>
-/// <param name="IsForced">True if an operator forced this history. Other histories are discarded.</param>
+/// <param name="IsForced">
+/// True if an operator forced this history. Stores of other histories are then discarded, and do not make the view
+/// contested.
+/// </param>
 /// <param name="IsContested">
 /// True if a store of another history replied that may hold acknowledged writes. Until an operator decides, no node
 /// joins and no write is acknowledged.
@@ -94,16 +97,17 @@ public sealed record MasterView(
     }
 
     /// <summary>
-    /// Returns whether a master that remembers this view may hold acknowledged writes that the history of
-    /// <paramref name="other"/> lacks. Views of another cluster never conflict.
+    /// Returns whether <paramref name="master"/>, whose store remembers this view, may hold acknowledged writes that
+    /// the history of <paramref name="otherView"/> lacks. There is no conflict if that view is of another cluster, or
+    /// if an operator has forced its history and so accepted the loss.
     /// </summary>
-    public bool ConflictsWith(MasterView other, MasterId master)
+    public bool ConflictsWith(MasterView otherView, MasterId master)
     {
-        ArgumentNullException.ThrowIfNull(other);
+        ArgumentNullException.ThrowIfNull(otherView);
         ArgumentNullException.ThrowIfNull(master);
-        return History != other.History
-            && !other.IsForced
-            && ClusterIdentity == other.ClusterIdentity
+        return History != otherView.History
+            && !otherView.IsForced
+            && ClusterIdentity == otherView.ClusterIdentity
             && InSyncSet.Any(member => member.StoreId == master.StoreId);
     }
 
@@ -146,7 +150,10 @@ public sealed record RestartReservation(
     [property: Id(3)] TimeSpan Duration
 );
 
-/// <summary>A maintenance that an operator announced: the master will soon be back. Items form a linked list.</summary>
+/// <summary>
+/// A maintenance that an operator announced: the master will soon be back. Both masters can have one, so the items form
+/// a linked list.
+/// </summary>
 /// <param name="StoreId">The master's store.</param>
 /// <param name="Duration">The length of the maintenance, on the registry's clock.</param>
 /// <param name="Next">The maintenance of the other master, if any.</param>

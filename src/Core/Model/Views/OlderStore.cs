@@ -2,13 +2,18 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Model.Views;
 
-/// <summary>A store in sync that cannot become the primary: acknowledged writes are missing in it.</summary>
+/// <summary>
+/// The store of a member of the in-sync set that has lost acknowledged writes, so that its node cannot become the
+/// primary.
+/// </summary>
 /// <param name="Name">The name of its node.</param>
 /// <param name="Last">The end of its log.</param>
 /// <param name="Committed">The newest committed position.</param>
-/// <param name="Missing">The other master in sync, which may have the missing writes, if any.</param>
+/// <param name="Missing">
+/// The name of the other member of the in-sync set, if any. It is absent, and may have the lost writes.
+/// </param>
 /// <param name="IsBeingRepaired">
-/// True if the store of that master is damaged, so that the nodes try to repair it.
+/// True if the store of <paramref name="Missing"/> is damaged, so that the nodes try to repair it.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.olderstore")]
 public sealed record OlderStore(

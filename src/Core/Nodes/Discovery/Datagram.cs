@@ -16,7 +16,8 @@ internal enum DatagramType : byte
     HaveLocal = 3,
 
     /// <summary>
-    /// A response of a master: it does not have the key. Only a call to the primary can confirm that.
+    /// A response of an in-sync master: it does not have the key. That is only a hint; "not found" needs a call to the
+    /// primary.
     /// </summary>
     None = 4,
 
@@ -29,7 +30,9 @@ internal enum DatagramType : byte
 
 /// <summary>A parsed datagram. <see cref="DatagramCodec"/> describes the format.</summary>
 /// <param name="Type">The type. It determines which of the properties below are set.</param>
-/// <param name="Sender">The sender, see <see cref="DatagramCodec.SenderOf"/>.</param>
+/// <param name="Sender">
+/// The id of the sending node, a hash of its name. See <see cref="DatagramCodec.SenderOf"/>.
+/// </param>
 /// <param name="RequestId">The id of the query. Responses repeat it.</param>
 internal readonly record struct Datagram(DatagramType Type, ulong Sender, ulong RequestId)
 {

@@ -9,18 +9,20 @@ internal sealed class DatagramChannel(
     ITransport transport
 )
 {
-    // The first key signs, and every key is accepted. An empty key means that datagrams have no HMAC.
-    private readonly ReadOnlyMemory<byte>[] _keys =
+    // The secrets for the HMAC of datagrams. This node signs with the first one, and accepts a datagram that was signed
+    // with any of them. An empty secret means that datagrams have no HMAC.
+    private readonly ReadOnlyMemory<byte>[] _clusterKeys =
         clusterKeys.Count == 0 ? [ReadOnlyMemory<byte>.Empty] : [.. clusterKeys];
-    private readonly ulong _sender = DatagramCodec.SenderOf(name);
+    private readonly ulong _ownSenderId = DatagramCodec.SenderOf(name);
 
+    /// <summary>Multicasts a who-has query for the entry with this key.</summary>
     public void SendWhoHas(ulong requestId, string key, bool includingLocalOnly, bool asksEveryNode)
     {
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
         int length = DatagramCodec.WriteWhoHas(
             datagram,
-            _keys[0].Span,
-            _sender,
+            _clusterKeys[0].Span,
+            _ownSenderId,
             requestId,
             key,
             includingLocalOnly,
@@ -29,10 +31,11 @@ internal sealed class DatagramChannel(
         transport.Multicast(datagram[..length]);
     }
 
+    /// <summary>Responds to a node's who-has query. The <paramref name="type"/> is the answer.</summary>
     public void SendResponse(string node, ulong requestId, DatagramType type)
     {
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
-        int length = DatagramCodec.WriteResponse(datagram, _keys[0].Span, _sender, requestId, type);
+        int length = DatagramCodec.WriteResponse(datagram, _clusterKeys[0].Span, _ownSenderId, requestId, type);
         transport.Send(node, datagram[..length]);
     }
 
@@ -51,23 +54,23 @@ internal sealed class DatagramChannel(
         {
             int length = DatagramCodec.WriteInvalidation(
                 datagram,
-                _keys[0].Span,
-                _sender,
+                _clusterKeys[0].Span,
+                _ownSenderId,
                 requestId: 0,
                 rest,
-                out int written
+                out int writtenChanges
             );
             transport.Multicast(datagram[..length]);
-            rest = rest[written..];
+            rest = rest[writtenChanges..];
         }
     }
 
     /// <summary>Reads a datagram from a node. Returns false if it is invalid or names another sender.</summary>
     public bool TryRead(string node, ReadOnlySpan<byte> bytes, out Datagram datagram)
     {
-        foreach (ReadOnlyMemory<byte> key in _keys)
+        foreach (ReadOnlyMemory<byte> clusterKey in _clusterKeys)
         {
-            if (DatagramCodec.TryRead(bytes, key.Span, out datagram))
+            if (DatagramCodec.TryRead(bytes, clusterKey.Span, out datagram))
             {
                 return datagram.Sender == DatagramCodec.SenderOf(node);
             }

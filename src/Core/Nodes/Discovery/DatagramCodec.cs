@@ -10,9 +10,10 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>
-/// Writes and reads datagrams. Numbers are big-endian:
+/// Writes and reads datagrams. The number after each field is its size in bytes. Integers are big-endian. "Key" alone
+/// means the key of an entry; the cluster key is the secret of the HMAC.
 /// <code>
-/// "DSTO" | format 1 byte | type 1 byte | sender 8 | request id 8 | body | with a cluster key: HMAC 16
+/// "DSTO" | format version 1 | type 1 | sender 8 | request id 8 | body | with a cluster key: HMAC 16
 ///
 /// WhoHas        flags 1 (bit 0: local-only too, bit 1: all holders) | key length 2 | key
 /// responses     empty
@@ -43,9 +44,9 @@ internal static class DatagramCodec
     private const int TypeOffset = 5;
     private const int MacBytes = 16;
     private const int PositionBytes = 16;
-    private const int QueryBytes = 3; // flags and key length
+    private const int WhoHasFixedBytes = 3; // the flags and the key length in the body of a who-has query
 
-    // Throws on lone surrogates, which KeyRules reject.
+    // Throws for a string that is not valid UTF-16 (a lone surrogate). KeyRules rejects such keys before they get here.
     private static readonly UTF8Encoding StrictUtf8 = new(
         encoderShouldEmitUTF8Identifier: false,
         throwOnInvalidBytes: true
@@ -93,10 +94,13 @@ internal static class DatagramCodec
 
         body[0] = flags;
         int keyBytes = WriteKey(body[1..], key);
-        return AppendMac(destination, clusterKey, QueryBytes + keyBytes);
+        return FinishWithMac(destination, clusterKey, WhoHasFixedBytes + keyBytes);
     }
 
-    /// <summary>Writes the response to a query. It has no body: its type is the answer.</summary>
+    /// <summary>
+    /// Writes the response to a query. It has no body: its type is the answer. Returns the length of the datagram in
+    /// bytes.
+    /// </summary>
     public static int WriteResponse(
         Span<byte> destination,
         ReadOnlySpan<byte> clusterKey,
@@ -106,28 +110,31 @@ internal static class DatagramCodec
     )
     {
         WriteHeader(destination, type, sender, requestId);
-        return AppendMac(destination, clusterKey, bodyBytes: 0);
+        return FinishWithMac(destination, clusterKey, bodyBytes: 0);
     }
 
-    /// <summary>Writes as many changes as fit, at least one. <paramref name="written"/> is their number.</summary>
+    /// <summary>
+    /// Writes an invalidation with as many of the changes as fit, at least one. Returns the length of the datagram in
+    /// bytes.
+    /// </summary>
     public static int WriteInvalidation(
         Span<byte> destination,
         ReadOnlySpan<byte> clusterKey,
         ulong sender,
         ulong requestId,
         ReadOnlySpan<ChangedKey> changes,
-        out int written
+        out int writtenChanges
     )
     {
         ArgumentOutOfRangeException.ThrowIfZero(changes.Length);
         Span<byte> body = WriteHeader(destination, DatagramType.Invalidation, sender, requestId);
-        int maxLength = MaxBytes - HeaderBytes - (clusterKey.IsEmpty ? 0 : MacBytes);
+        int maxBodyBytes = MaxBytes - HeaderBytes - (clusterKey.IsEmpty ? 0 : MacBytes);
         int length = 1; // the first byte is the count
-        written = 0;
+        writtenChanges = 0;
         foreach (ChangedKey change in changes)
         {
             int bytes = sizeof(ushort) + StrictUtf8.GetByteCount(change.Key) + PositionBytes;
-            if (written == MaxChanges || length + bytes > maxLength)
+            if (writtenChanges == MaxChanges || length + bytes > maxBodyBytes)
             {
                 break;
             }
@@ -135,16 +142,17 @@ internal static class DatagramCodec
             length += sizeof(ushort) + WriteKey(body[length..], change.Key);
             WritePosition(body[length..], change.Version);
             length += PositionBytes;
-            written++;
+            writtenChanges++;
         }
 
-        body[0] = (byte)written;
-        return AppendMac(destination, clusterKey, length);
+        body[0] = (byte)writtenChanges;
+        return FinishWithMac(destination, clusterKey, length);
     }
 
     /// <summary>
-    /// Reads a datagram. Returns false unless it is exactly what a method above writes with the same cluster key.
-    /// Verifies the HMAC before it parses the rest. Never throws.
+    /// Reads a datagram. Returns false unless it is exactly what <see cref="WriteWhoHas"/>, <see cref="WriteResponse"/>
+    /// or <see cref="WriteInvalidation"/> writes with the same cluster key. Verifies the HMAC before it parses the
+    /// fields. Never throws.
     /// </summary>
     public static bool TryRead(ReadOnlySpan<byte> source, ReadOnlySpan<byte> clusterKey, out Datagram datagram)
     {
@@ -154,7 +162,7 @@ internal static class DatagramCodec
             return false;
         }
 
-        if (!TryRemoveMac(ref source, clusterKey))
+        if (!TryVerifyAndRemoveMac(ref source, clusterKey))
         {
             return false;
         }
@@ -164,20 +172,20 @@ internal static class DatagramCodec
             return false;
         }
 
-        var header = new Datagram(
+        var parsed = new Datagram(
             (DatagramType)source[TypeOffset],
             BinaryPrimitives.ReadUInt64BigEndian(source[SenderOffset..]),
             BinaryPrimitives.ReadUInt64BigEndian(source[RequestIdOffset..])
         );
         ReadOnlySpan<byte> body = source[HeaderBytes..];
-        bool isValid = header.Type switch
+        bool isValid = parsed.Type switch
         {
-            DatagramType.WhoHas => TryReadWhoHas(body, ref header),
+            DatagramType.WhoHas => TryReadWhoHas(body, ref parsed),
             DatagramType.Have or DatagramType.HaveLocal or DatagramType.None or DatagramType.NoneLocal => body.IsEmpty,
-            DatagramType.Invalidation => TryReadInvalidation(body, ref header),
+            DatagramType.Invalidation => TryReadInvalidation(body, ref parsed),
             _ => false,
         };
-        datagram = isValid ? header : default;
+        datagram = isValid ? parsed : default;
         return isValid;
     }
 
@@ -228,6 +236,7 @@ internal static class DatagramCodec
         return body.IsEmpty;
     }
 
+    // Returns the space after the header, for the body.
     private static Span<byte> WriteHeader(Span<byte> destination, DatagramType type, ulong sender, ulong requestId)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(destination.Length, MaxBytes, nameof(destination));
@@ -239,6 +248,7 @@ internal static class DatagramCodec
         return destination[HeaderBytes..];
     }
 
+    // Writes the key's length and then the key. Returns the size of the key alone, without the length field.
     private static int WriteKey(Span<byte> destination, string key)
     {
         int length = StrictUtf8.GetBytes(key, destination[sizeof(ushort)..]);
@@ -253,7 +263,8 @@ internal static class DatagramCodec
         BinaryPrimitives.WriteInt64BigEndian(destination[sizeof(long)..], position.Sequence);
     }
 
-    private static int AppendMac(Span<byte> destination, ReadOnlySpan<byte> clusterKey, int bodyBytes)
+    // Appends the HMAC if there is a cluster key. Returns the length of the whole datagram.
+    private static int FinishWithMac(Span<byte> destination, ReadOnlySpan<byte> clusterKey, int bodyBytes)
     {
         int length = HeaderBytes + bodyBytes;
         if (clusterKey.IsEmpty)
@@ -265,8 +276,9 @@ internal static class DatagramCodec
         return length + MacBytes;
     }
 
-    // Compares in constant time. Otherwise an attacker could guess a valid HMAC byte by byte.
-    private static bool TryRemoveMac(ref ReadOnlySpan<byte> source, ReadOnlySpan<byte> clusterKey)
+    // Checks the HMAC at the end of source, and cuts it off. Compares in constant time. Otherwise an attacker could
+    // guess a valid HMAC byte by byte.
+    private static bool TryVerifyAndRemoveMac(ref ReadOnlySpan<byte> source, ReadOnlySpan<byte> clusterKey)
     {
         if (clusterKey.IsEmpty)
         {

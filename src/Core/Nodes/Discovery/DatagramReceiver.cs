@@ -14,12 +14,13 @@ internal sealed class DatagramReceiver(
     GatewayInvalidationFeed gatewayFeed
 )
 {
-    // Limits for datagrams in progress; further ones are dropped. Queries wait for the store, others for the scheduler.
+    // Limits for the datagrams in progress; further ones are dropped. Who-has queries may wait for the store. The other
+    // datagrams, responses and invalidations, wait for the node's scheduler.
     private const int MaxActiveQueries = 512;
-    private const int MaxActiveDatagrams = 4096;
+    private const int MaxActiveOtherDatagrams = 4096;
 
     private readonly ActiveCount _activeQueries = new(MaxActiveQueries);
-    private readonly ActiveCount _activeDatagrams = new(MaxActiveDatagrams);
+    private readonly ActiveCount _activeOtherDatagrams = new(MaxActiveOtherDatagrams);
 
     /// <summary>Handles a datagram from the live node <paramref name="sender"/>.</summary>
     public void Receive(string sender, ReadOnlySpan<byte> datagram)
@@ -31,7 +32,7 @@ internal sealed class DatagramReceiver(
         }
 
         bool isQuery = message.Type == DatagramType.WhoHas;
-        ActiveCount active = isQuery ? _activeQueries : _activeDatagrams;
+        ActiveCount active = isQuery ? _activeQueries : _activeOtherDatagrams;
         if (active.IsAtLimit)
         {
             context.Instruments.DatagramRefused();

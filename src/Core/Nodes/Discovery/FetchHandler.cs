@@ -9,7 +9,9 @@ namespace Diststore.Core.Nodes.Discovery;
 /// <summary>Handles fetch requests of other nodes and of this one. Node scheduler only.</summary>
 internal sealed class FetchHandler(RoleManager roleManager, LocalLookup localLookup)
 {
-    /// <summary>Returns one reply per request; <see langword="null"/> for those that exceed the message size.</summary>
+    /// <summary>
+    /// Returns one reply per request. When the replies fill one message, the remaining ones are <see langword="null"/>.
+    /// </summary>
     public async Task<FetchReply?[]> HandleAsync(FetchRequest[] requests)
     {
         if (roleManager.Primary is { IsReady: true } primary)
@@ -28,7 +30,9 @@ internal sealed class FetchHandler(RoleManager roleManager, LocalLookup localLoo
         return replies;
     }
 
-    // The remaining time to live comes from the lookup: this node cannot compare its clock with the primary's.
+    // The reply of a node that is not the primary. It has an entry, or the status Unknown: only the primary may answer
+    // a strong read, or say "not found". It carries the remaining time to live, because the expiry time is by the
+    // primary's clock, which the caller cannot compare with its own.
     private FetchReply ToReply(FetchRequest request, LookupResult found)
     {
         bool isFreshEnough = found.Age <= request.MaxAge && found.CompleteThrough.Sequence >= request.MinSequence;

@@ -6,20 +6,22 @@ namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>The result of a search for a local-only entry.</summary>
 /// <param name="Entry">The entry, if it was found.</param>
-/// <param name="SilentNode">A node that may have the key but does not answer. The key may then exist.</param>
+/// <param name="SilentNode">
+/// A node that may have the key but does not answer. It is then unknown whether the key exists.
+/// </param>
 internal readonly record struct LocalSearchResult(Entry? Entry, string? SilentNode = null);
 
 /// <summary>
-/// Searches the local-only entries of all nodes for a key that the masters do not have: first this node, then the nodes
-/// that respond to the who-has query, then by calls the other nodes that may have it. The key is "not found" only after
-/// each of them has answered or left the cluster. Node scheduler only.
+/// Searches the local-only entries of all nodes for a key that the masters do not have. It looks on this node first.
+/// Then it fetches from the nodes that respond to the who-has query. Then it calls the other nodes that may have the
+/// key. The key is "not found" only after each of them has answered or left the cluster. Node scheduler only.
 /// </summary>
 internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
 {
     /// <summary>The maximum number of concurrent calls of a search.</summary>
     public const int MaxCalls = 64;
 
-    // The wait for responses, from the sending of the query. A response that has not arrived by then is probably lost.
+    // The time to wait for responses, counted from the sending of the query. A later response is probably lost.
     private static readonly TimeSpan DatagramTimeout = TimeSpan.FromMilliseconds(10);
 
     /// <summary>Searches for a key.</summary>
@@ -85,8 +87,9 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
                 }
             }
 
-            // A node that has left the cluster has taken its entries with it. A node that was never a member here may
-            // have joined a moment ago: the primary can learn of members earlier.
+            // A node that has left the cluster has taken its entries with it, so the search need not wait for it.
+            // HasLeft is true only for a node that this node has seen as a member before. An unknown candidate may have
+            // joined a moment ago, because the primary can learn of new members earlier than this node.
             context.RecordMembers();
             unanswered.RemoveAll(node => context.HasLeft(node));
             if (unanswered.Count == 0)
@@ -105,7 +108,8 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
         return new LocalSearchResult(Entry: null);
     }
 
-    // Returns the first entry found, without waiting for the other nodes.
+    // Calls all these nodes at once. Returns the first entry found, without waiting for the other calls. Removes each
+    // node that lacks the key from the unanswered ones.
     private async Task<Entry?> FetchFromAnyAsync(string key, string[] nodes, List<string> unanswered)
     {
         List<Task<(string Node, LocalReply? Reply)>> calls = [.. nodes.Select(FetchFromAsync)];

@@ -11,26 +11,35 @@ internal sealed record PeerReply(FetchReply Reply, FreshnessTimestamp SentAt)
     public TimeSpan Age(TimeProvider time) => FreshnessTimestamp.AddAges(Reply.Age, SentAt.Age(time));
 }
 
-/// <summary>Fetches keys from nodes. Concurrent reads from one node share a call. Node scheduler only.</summary>
+/// <summary>
+/// Fetches entries from nodes. Concurrent fetches from one node share a call: a <em>batcher</em> collects their
+/// requests. Node scheduler only.
+/// </summary>
 internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
 {
     /// <summary>
-    /// Limits the calls in progress, to all other nodes together. Each returns up to one batch of bytes, or one value
-    /// of the largest size, on the connection that also carries replication.
+    /// Limits the calls in progress, to all other nodes together. Each reply can have
+    /// <see cref="BatchLimits.MaxResponseBytes"/>, or one value of the largest size. It uses the connection that also
+    /// carries replication.
     /// </summary>
     internal const int MaxCalls = 8;
 
-    /// <summary>Limits the calls that wait for a slot, each for at most one reply timeout.</summary>
+    /// <summary>
+    /// Limits the calls that wait because of <see cref="MaxCalls"/>, each for at most one reply timeout.
+    /// </summary>
     internal const int MaxWaitingCalls = 4096;
 
-    // Limits the batchers. At this number the idle ones are removed.
+    // There is one batcher for each BatchKey. At this number of batchers, the idle ones are removed.
     private const int MaxBatchers = 256;
 
-    /// <summary>Too many calls are waiting, so no node was called. This says nothing about the node.</summary>
+    /// <summary>
+    /// A marker in place of a reply: too many calls are waiting, so the node was not called. The node may be healthy.
+    /// Compare it by reference.
+    /// </summary>
     public static readonly PeerReply Throttled = new(new FetchReply(FetchStatus.Unknown), default);
 
-    // The node was called, but its replies to other requests filled the message.
-    private static readonly PeerReply Truncated = new(new FetchReply(FetchStatus.Unknown), default);
+    // A marker in place of a reply: the node was called, but its replies to other requests filled the message.
+    private static readonly PeerReply NoRoomInReply = new(new FetchReply(FetchStatus.Unknown), default);
 
     private readonly ConcurrencyLimiter _limiter = new(
         MaxCalls,
@@ -47,7 +56,7 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
     public async Task<PeerReply?> FetchAsync(string node, FetchRequest request)
     {
         PeerReply? fetched = await GetBatcher(node, request).SendAsync(request);
-        if (!ReferenceEquals(fetched, Truncated))
+        if (!ReferenceEquals(fetched, NoRoomInReply))
         {
             return fetched;
         }
@@ -71,9 +80,9 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
         bool wasCalled = !ReferenceEquals(fetched[0], Throttled);
         return (replies, wasCalled);
 
-        // Compares references, because Truncated and Throttled are equal by value.
+        // Compares references, because NoRoomInReply and Throttled are equal by value.
         static bool IsReply(PeerReply? reply) =>
-            reply is not null && !ReferenceEquals(reply, Truncated) && !ReferenceEquals(reply, Throttled);
+            reply is not null && !ReferenceEquals(reply, NoRoomInReply) && !ReferenceEquals(reply, Throttled);
     }
 
     private RequestBatcher<FetchRequest, PeerReply?> GetBatcher(string node, FetchRequest request)
@@ -108,11 +117,12 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
         }
     }
 
+    // Returns one element for each request: its reply, Throttled, NoRoomInReply, or null if the node did not answer.
     private async Task<PeerReply?[]> CallAsync(string node, FetchRequest[] requests)
     {
-        // Calls to this node use no connection.
-        bool isOwn = node == context.Settings.Name;
-        if (!isOwn && !await _limiter.AcquireAsync())
+        // A call to this node uses no connection, so the limiter does not count it.
+        bool isCallToSelf = node == context.Settings.Name;
+        if (!isCallToSelf && !await _limiter.AcquireAsync())
         {
             return [.. requests.Select(static _ => Throttled)];
         }
@@ -121,9 +131,9 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
         {
             FreshnessTimestamp sentAt = FreshnessTimestamp.Now(context.Time);
             FetchReply?[]? replies;
-            if (isOwn)
+            if (isCallToSelf)
             {
-                replies = await HandleOwnAsync(requests);
+                replies = await FetchFromSelfAsync(requests);
             }
             else
             {
@@ -143,21 +153,21 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
             for (int i = 0; i < fetched.Length; i++)
             {
                 FetchReply? reply = i < replies.Length ? replies[i] : null;
-                fetched[i] = reply is null ? Truncated : new PeerReply(reply, sentAt);
+                fetched[i] = reply is null ? NoRoomInReply : new PeerReply(reply, sentAt);
             }
 
             return fetched;
         }
         finally
         {
-            if (!isOwn)
+            if (!isCallToSelf)
             {
                 _limiter.Release();
             }
         }
     }
 
-    private async Task<FetchReply?[]?> HandleOwnAsync(FetchRequest[] requests)
+    private async Task<FetchReply?[]?> FetchFromSelfAsync(FetchRequest[] requests)
     {
         try
         {
@@ -172,5 +182,6 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
     }
 
     // Requests share a call only if they need the same freshness. Otherwise one strong read would make all others wait.
+    // MaxAge is null for the requests that may have to wait at the primary: strong ones, and those with a MinSequence.
     private readonly record struct BatchKey(string Node, TimeSpan? MaxAge);
 }

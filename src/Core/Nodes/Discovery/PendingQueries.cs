@@ -3,8 +3,9 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>
-/// The who-has queries of this node that are in progress. A response is matched by the random id of its query, or
-/// dropped. Responses are hints: they name a holder, or end the wait for one. Node scheduler only.
+/// The who-has queries of this node that are in progress. A response repeats the random id of its query; one with an
+/// unknown id is dropped. Responses are only hints: they name a node that has the key, or end the wait for such a node.
+/// Node scheduler only.
 /// </summary>
 internal sealed class PendingQueries(NodeContext context, DatagramChannel channel)
 {
@@ -13,7 +14,10 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
 
     private readonly Dictionary<ulong, WhoHasQuery> _pending = [];
 
-    /// <summary>Sends a query to all other nodes. Returns <see langword="null"/> if too many are in progress.</summary>
+    /// <summary>
+    /// Multicasts a query. In a large cluster only the masters and a sample of the other nodes handle it. Returns
+    /// <see langword="null"/> if too many queries are in progress.
+    /// </summary>
     public WhoHasQuery? Send(string key, bool includingLocalOnly)
     {
         if (_pending.Count >= MaxPending)
@@ -29,7 +33,7 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
         return query;
     }
 
-    /// <summary>Sends a query again, to all holders instead of a sample.</summary>
+    /// <summary>Multicasts a query again, and asks every node to handle it, not only a sample.</summary>
     public void SendToAll(WhoHasQuery query)
     {
         query.OnResent(context.Time.GetTimestamp());

@@ -1,17 +1,20 @@
 namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>
-/// Selects the who-has queries that a node handles. Masters handle all queries; of the other nodes, a random sample
-/// handles each. The selection is a hash of the query's random id and the node, so it is always the same for a query.
+/// Selects the who-has queries that a node handles. In-sync masters handle all queries. Of the other nodes, only a few
+/// handle each query: its <em>sample</em>. A hash of the query's random id and the node's id decides whether the node
+/// is in the sample, so a repeated query has the same sample.
 /// </summary>
-/// <param name="Self">The node's id as a sender.</param>
+/// <param name="Self">The id that this node has in datagrams, see <see cref="DatagramCodec.SenderOf"/>.</param>
 /// <param name="MaxHash">The node handles queries with at most this hash; <see cref="uint.MaxValue"/> for all.</param>
-/// <param name="HoldsLocalOnly">True if the node handles all queries that include local-only entries.</param>
+/// <param name="HoldsLocalOnly">
+/// True if the node has local-only entries. It then handles every query that includes such entries.
+/// </param>
 internal readonly record struct QuerySampler(ulong Self, uint MaxHash, bool HoldsLocalOnly)
 {
     /// <summary>
-    /// The average number of nodes in a sample, without the masters. Masters handle every query, so it is harmless if a
-    /// sample has no holder.
+    /// The average number of nodes in a sample, without the masters. It is harmless if no node of a sample has the key,
+    /// because the masters handle every query.
     /// </summary>
     public const int SampleSize = 4;
 
@@ -34,7 +37,8 @@ internal readonly record struct QuerySampler(ulong Self, uint MaxHash, bool Hold
     /// <summary>Returns whether the node is in the sample of a query. Masters always are.</summary>
     public bool IsSampled(ulong requestId)
     {
-        // The finalizer of MurmurHash3 without its last shift, which hardly changes the upper bits.
+        // Mixes the bits as the finalizer of MurmurHash3 does. Its last step, hash ^= hash >> 16, is left out: it
+        // changes only the lower bits, which hardly affect the comparison with MaxHash.
         uint hash = (uint)(requestId ^ Self);
         hash = (hash ^ (hash >> 16)) * 0x85ebca6b;
         hash = (hash ^ (hash >> 13)) * 0xc2b2ae35;

@@ -2,15 +2,18 @@ using Diststore.Core.Replication.Primary;
 
 namespace Diststore.Core.Nodes.Discovery;
 
-/// <summary>A who-has query in progress, with its responses. Node scheduler only.</summary>
+/// <summary>
+/// A who-has query in progress, with its responses. A <em>holder</em> is a node that has responded that it has the key.
+/// "Local" in the names below means "as a local-only entry". Node scheduler only.
+/// </summary>
 internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, long sentAt)
 {
     private const int MaxHolders = 8; // further responses are ignored
 
     private readonly Queue<string> _holders = new();
     private readonly List<string> _localHolders = [];
-    private readonly HashSet<string> _withoutLocal = new(StringComparer.Ordinal);
-    private TaskCompletionSource? _changed;
+    private readonly HashSet<string> _nodesWithoutLocalEntry = new(StringComparer.Ordinal);
+    private TaskCompletionSource? _nextResponse;
     private long _sentAt = sentAt;
 
     public ulong Id => id;
@@ -34,7 +37,10 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
     /// <summary>The nodes that have the key as a local-only entry.</summary>
     public IReadOnlyList<string> LocalHolders => _localHolders;
 
-    /// <summary>Restarts the timeout after the query was sent again.</summary>
+    /// <summary>
+    /// Records that the query was sent again, to every node, at the timestamp <paramref name="at"/>. The timeout starts
+    /// again, and an earlier "none" of a master no longer ends the wait.
+    /// </summary>
     public void OnResent(long at)
     {
         _sentAt = at;
@@ -47,7 +53,7 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
         if (_holders.Count < MaxHolders)
         {
             _holders.Enqueue(node);
-            NotifyChanged();
+            MarkAnsweredAndWakeReader();
         }
     }
 
@@ -56,29 +62,31 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
         if (_localHolders.Count < MaxHolders && !_localHolders.Contains(node))
         {
             _localHolders.Add(node);
-            NotifyChanged();
+            MarkAnsweredAndWakeReader();
         }
     }
 
+    /// <summary>Records a node's response that it has local-only entries, but not this key.</summary>
     public void AddNoneLocal(string node)
     {
-        // The primary never lists more nodes with local-only entries than this. LocalSearch calls any further node.
-        if (_withoutLocal.Count < LocalEntriesDirectory.MaxNamed && _withoutLocal.Add(node))
+        // MaxNamed is the longest list of nodes with local-only entries that the primary sends. Dropping a response
+        // beyond that number is harmless, because LocalSearch calls each node whose response is not recorded here.
+        if (_nodesWithoutLocalEntry.Count < LocalEntriesDirectory.MaxNamed && _nodesWithoutLocalEntry.Add(node))
         {
-            NotifyChanged();
+            MarkAnsweredAndWakeReader();
         }
     }
 
     public void OnMasterHasNone()
     {
         MasterHasNone = true;
-        NotifyChanged();
+        MarkAnsweredAndWakeReader();
     }
 
     public bool TryDequeueHolder(out string node) => _holders.TryDequeue(out node!);
 
     /// <summary>Returns whether a node has responded that it does not have the key as a local-only entry.</summary>
-    public bool HasNoneLocal(string node) => _withoutLocal.Contains(node);
+    public bool HasNoneLocal(string node) => _nodesWithoutLocalEntry.Contains(node);
 
     /// <summary>Waits for a response. Returns false if the query was last sent longer ago than the timeout.</summary>
     public async Task<bool> WaitAsync(TimeSpan timeout, TimeProvider time, CancellationToken cancellationToken)
@@ -89,10 +97,10 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
             return false;
         }
 
-        _changed ??= new TaskCompletionSource();
+        _nextResponse ??= new TaskCompletionSource();
         try
         {
-            await _changed.Task.WaitAsync(remaining, time, cancellationToken);
+            await _nextResponse.Task.WaitAsync(remaining, time, cancellationToken);
             return true;
         }
         catch (TimeoutException)
@@ -101,11 +109,11 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
         }
     }
 
-    private void NotifyChanged()
+    private void MarkAnsweredAndWakeReader()
     {
         IsAnswered = true;
-        TaskCompletionSource? changed = _changed;
-        _changed = null;
+        TaskCompletionSource? changed = _nextResponse;
+        _nextResponse = null;
         changed?.SetResult();
     }
 }

@@ -11,16 +11,17 @@ internal sealed class WhoHasResponder(
     NodeContext context
 )
 {
-    private readonly ulong _self = DatagramCodec.SenderOf(context.Settings.Name);
+    private readonly ulong _ownSenderId = DatagramCodec.SenderOf(context.Settings.Name);
 
     /// <summary>
-    /// Responds to a query if this node can serve the key. Only a sample of many holders responds, unless the query
-    /// asks all. Masters, and nodes with local-only entries, also respond that they do not have the key.
+    /// Responds to a query if this node can serve the key. In a large cluster, only the masters and a sample of the
+    /// other nodes respond, unless the query asks every node. In-sync masters and nodes with local-only entries also
+    /// respond if they do not have the key.
     /// </summary>
     public async ValueTask HandleAsync(string sender, Datagram query)
     {
         QuerySampler sampler = QuerySampler.Of(
-            _self,
+            _ownSenderId,
             context.Transport.Members.Count,
             isMaster: roleManager.ReadSource.IsFromStore,
             holdsLocalOnly: context.Store.State.LocalEntries > 0
@@ -32,9 +33,13 @@ internal sealed class WhoHasResponder(
 
         ulong id = query.RequestId;
         string key = query.Key!;
+
+        // The age is null if this node has no replicated entry for the key. The comparison is then false.
         TimeSpan? age = await localLookup.FindAgeAsync(key);
         if (age <= context.Settings.MaxStaleness)
         {
+            // A node outside the sample may have accepted the query only because of its local-only entries. It does not
+            // offer its copy.
             if (query.AsksEveryNode || sampler.IsSampled(id))
             {
                 channel.SendResponse(sender, id, DatagramType.Have);

@@ -8,9 +8,10 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Health;
 
 /// <summary>
-/// Observes the registry and the masters once a second, and for each request for the cluster's status. The result is
-/// this node's <see cref="Availability"/>. It also reads the newest view, in case an announcement was lost. Node
-/// scheduler only, except for <see cref="Now"/> and <see cref="Primary"/>.
+/// Pings the in-sync masters and asks the registry once a second; that is a <em>round</em>. From the replies it
+/// computes this node's <see cref="Availability"/>. A request for the cluster's status updates it too. Each round also
+/// adopts the registry's view, in case an announcement was lost. Node scheduler only, except for the members that are
+/// marked as thread-safe.
 /// </summary>
 /// <param name="context">The node's services.</param>
 /// <param name="views">The views that this node knows.</param>
@@ -23,53 +24,69 @@ internal sealed class ClusterObserver(
     Func<string, Task<PingReply?>> ping
 )
 {
-    // Rounds without a possible primary before an outage is logged. A busy master may miss one ping.
+    // An outage means that no node can act as the primary: no in-sync master answers, or neither the primary nor the
+    // registry does. It counts only after this many rounds in a row, because a busy master may miss one ping.
     private const int RoundsBeforeOutage = 2;
 
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
 
-    // Longer than two rounds. Replies are older only if this process was paused.
-    private static readonly TimeSpan MaxReachedAge = 3 * Period;
+    // The list of reached nodes is used for this long. That exceeds two rounds, so the list gets older only if this
+    // process was paused.
+    private static readonly TimeSpan MaxAgeOfReachedNodes = 3 * Period;
 
     private readonly IsolationCheck _isolation = new(context);
-    private volatile Availability _now = Availability.Joined;
-    private volatile PingReply? _primary;
-    private FrozenDictionary<Guid, MissingMaster> _missing = FrozenDictionary<Guid, MissingMaster>.Empty; // by store id
+    private volatile Availability _availability = Availability.Joined;
+    private volatile PingReply? _primaryReply;
+
+    // By store id.
+    private FrozenDictionary<Guid, MissingMaster> _missingMasters = FrozenDictionary<Guid, MissingMaster>.Empty;
     private RegistryState _registryState;
-    private bool _isViewMissing; // the registry replied that it has no view
+    private bool _registryHasNoView; // the registry replied that it has no view
     private string? _awaitedMaster; // the master that must reply before the registry restores a lost view
 
-    // The store that the registry refused as the primary. It can be out of date while a primary exists.
-    private OlderStore? _olderStore;
-    private long _seenEpoch; // the epoch of the newest view at the last update
-    private long _checkedEpoch; // a view up to this epoch existed when the registry last replied
+    // The store that the registry has refused as the primary, because it lacks acknowledged writes. The registry may
+    // still report it after another store has become the primary.
+    private OlderStore? _refusedOlderStore;
+    private long _epochAtLastUpdate; // the epoch of the newest view at the last update
+    // Views up to this epoch existed before the registry's last reply. If that reply had no view, such a view is lost.
+    // A view with a higher epoch may have been stored after the reply.
+    private long _epochCoveredByRegistryReply;
     private string? _loggedConflict;
     private bool _wasPrimarySilent; // at the last update
 
-    // The refusal of a full store. It is None again as soon as the cluster accepts writes.
-    private WriteRefusal _storeLimit;
-    private int _outageRounds; // rounds in a row without a possible primary, up to RoundsBeforeOutage
-    private MasterId[]? _reached; // the nodes that replied in the last round
-    private long _reachedAt; // timestamp of that round's start
+    // The limit of the store because of which writes are refused. It is None again as soon as the cluster accepts
+    // writes.
+    private WriteRefusal _storeFullRefusal;
 
-    /// <summary>The latest result. Thread-safe.</summary>
-    public Availability Now => _now;
+    // The rounds in a row with an outage, up to RoundsBeforeOutage.
+    private int _outageRounds;
+    private MasterId[]? _reachedNodes; // the nodes that replied in the last round
+    private long _lastRoundStartedAt; // a timestamp
 
-    /// <summary>The latest reply of the primary; <see langword="null"/> if it did not reply. Thread-safe.</summary>
-    public PingReply? Primary => _primary;
+    /// <summary>The latest result: whether the cluster accepts writes and can fail over. Thread-safe.</summary>
+    public Availability Now => _availability;
+
+    /// <summary>
+    /// The primary's reply to the latest ping; <see langword="null"/> if it did not reply. Thread-safe.
+    /// </summary>
+    public PingReply? Primary => _primaryReply;
 
     /// <summary>True if this node reaches no other node, although it needs one. Thread-safe.</summary>
     public bool IsIsolated => _isolation.IsIsolated;
 
     /// <summary>
-    /// The masters that replied in the last round; <see langword="null"/> if it is too long ago. A reply through a
-    /// relay does not count, because a registry or a learner on this node would call directly.
+    /// The nodes that replied in the last round; <see langword="null"/> if that round is too long ago. The registry
+    /// uses this list to choose a node for itself or for a learner. Both would call the primary directly, so a reply
+    /// through a relay does not count.
     /// </summary>
-    public MasterId[]? Reached => context.Time.GetElapsedTime(_reachedAt) < MaxReachedAge ? _reached : null;
+    public MasterId[]? Reached => context.Time.GetElapsedTime(_lastRoundStartedAt) < MaxAgeOfReachedNodes ? _reachedNodes : null;
 
-    /// <summary>Returns whether no master in sync of this view has answered for some rounds.</summary>
+    /// <summary>
+    /// Returns whether this view is the newest, and none of its in-sync masters has answered in the last
+    /// <see cref="RoundsBeforeOutage"/> rounds.
+    /// </summary>
     public bool HasLost(MasterView view) =>
-        _outageRounds == RoundsBeforeOutage && _now.Refusal == WriteRefusal.MastersMissing && views.Newest == view;
+        _outageRounds == RoundsBeforeOutage && _availability.Refusal == WriteRefusal.MastersMissing && views.Newest == view;
 
     /// <summary>Runs until the node stops.</summary>
     public async Task RunAsync()
@@ -90,90 +107,99 @@ internal sealed class ClusterObserver(
             await CheckRegistryAsync();
             PingReply?[] results = await pings;
             PingReply[] replies = [.. results.OfType<PingReply>()];
-            _reached = [.. replies.Select(static reply => reply.Id).Where(id => id.Name != relayedPrimary)];
-            _reachedAt = startedAt;
+            _reachedNodes = [.. replies.Select(static reply => reply.Id).Where(id => id.Name != relayedPrimary)];
+            _lastRoundStartedAt = startedAt;
 
-            // If a new view has arrived, its masters were not all pinged. Start again without a pause.
+            // If a new view has arrived meanwhile, its masters were not all pinged. The replies are then not evaluated,
+            // and the next round starts without a pause.
             if (views.Newest == view)
             {
                 _isolation.OnRound(view, replies);
                 Update(replies);
-                LogOutage();
-                LogStoreLimit();
+                CountAndLogOutage();
+                TrackAndLogFullStore();
                 await context.DelayToNextPeriod(Period);
             }
         }
     }
 
-    /// <summary>Updates the availability from the replies of all masters in sync. Returns their status.</summary>
+    /// <summary>
+    /// Updates the availability from the replies to pings. Every in-sync master must have been pinged, because one
+    /// without a reply counts as missing. Returns the status of the masters; <see langword="null"/> if no view is
+    /// known.
+    /// </summary>
     public MastersStatus? Update(IReadOnlyCollection<PingReply> replies)
     {
         string? conflict = null;
-        if (_isViewMissing)
+        if (_registryHasNoView)
         {
-            // The registry elects no masters during a conflict. Each node finds the reason by the same rule.
+            // A conflict means that nodes have data of different clusters. The registry then elects no masters. This
+            // node applies the registry's rule to the same replies, so that it can report the reason.
             ClusterIdentity.Find(replies, out conflict);
         }
 
         // If the registry has lost the view, a new node learns it only from other nodes.
         MasterView? view = views.Newest ?? replies.Select(static reply => reply.View).MaxBy(static view => view?.Epoch);
-        _seenEpoch = view?.Epoch ?? 0;
-        HashSet<Guid> stores = [.. replies.Select(static reply => reply.Id.StoreId)];
-        MasterId[] members = [.. view?.InSyncSet ?? []];
+        _epochAtLastUpdate = view?.Epoch ?? 0;
+        HashSet<Guid> repliedStoreIds = [.. replies.Select(static reply => reply.Id.StoreId)];
+        MasterId[] inSyncSet = [.. view?.InSyncSet ?? []];
 
-        // A view above _checkedEpoch was stored after the registry's last reply, so that reply says nothing about it.
-        bool hasRegistryNoView = _isViewMissing || _awaitedMaster is not null;
-        bool isViewLost = hasRegistryNoView && view?.Epoch <= _checkedEpoch;
+        // The view is lost if it existed before a reply of the registry that lacked it.
+        bool registryLacksUsableView = _registryHasNoView || _awaitedMaster is not null;
+        bool isViewLost = registryLacksUsableView && view?.Epoch <= _epochCoveredByRegistryReply;
         LogConflict(conflict);
-        _primary = replies.FirstOrDefault(reply => reply.Id == view?.Primary);
+        _primaryReply = replies.FirstOrDefault(reply => reply.Id == view?.Primary);
         VoterReport[] voters =
         [
             .. replies.Select(static reply => reply.Voters).Append(context.Settings.Voters()).OfType<VoterReport>(),
         ];
 
         // Of the nodes with a damaged store, prefer one that knows what a repair could not restore.
-        PingReply? damaged = replies
+        PingReply? replyWithDamagedStore = replies
             .Where(static reply => reply.DamagedStores.Any())
             .MaxBy(static reply => reply.LostByDamage is not null);
 
-        // A busy primary may miss one ping. An isolated primary answers itself, but the others replace it.
-        bool isPrimarySilent = view is not null && _primary is null;
+        // The primary counts as lost only after two missed pings, because a busy one may miss one. It also counts as
+        // lost if this node is isolated: an isolated primary answers its own ping, but the other nodes replace it.
+        bool isPrimarySilent = view is not null && _primaryReply is null;
         bool isPrimarySilentAgain = isPrimarySilent && _wasPrimarySilent;
         bool isCutOff = view is not null && IsIsolated;
         _wasPrimarySilent = isPrimarySilent;
         PrimaryProblems? primaryProblems = null;
-        if (_primary is { } primary)
+        if (_primaryReply is { } primary)
         {
+            // Problems is null if the node does not act as the primary, although the view names it. Its role is
+            // changing.
             primaryProblems = primary.Problems ?? PrimaryProblems.Changing;
         }
 
-        _now = Availability.Of(
+        _availability = Availability.Of(
             new ClusterObservation
             {
                 View = view,
                 Registry = _registryState,
                 Conflict = conflict,
                 HasFailedToElect = locator.HasFailedToElect,
-                InSync = [.. members.Where(master => replies.Any(reply => reply.Id == master))],
-                HasLiveMasterStore = members.Any(master => stores.Contains(master.StoreId)),
-                DamagedNode = damaged?.Id.Name,
-                LostByDamage = damaged?.LostByDamage,
+                InSync = [.. inSyncSet.Where(master => replies.Any(reply => reply.Id == master))],
+                HasLiveMasterStore = inSyncSet.Any(master => repliedStoreIds.Contains(master.StoreId)),
+                DamagedNode = replyWithDamagedStore?.Id.Name,
+                LostByDamage = replyWithDamagedStore?.LostByDamage,
                 IsViewLost = isViewLost,
                 MissingMaster = isViewLost ? _awaitedMaster : null,
-                OlderStore = _olderStore,
+                OlderStore = _refusedOlderStore,
                 Primary = primaryProblems,
                 Voters = VoterReport.Merge(voters).Voters,
                 HasLostPrimary = isPrimarySilentAgain || isCutOff,
-                PrimaryVoter = _primary?.Voters?.Own,
+                PrimaryVoter = _primaryReply?.Voters?.Own,
             }
         );
-        _missing = FindMissing(view, stores);
-        return view is null ? null : new MastersStatus(view, [.. _missing.Values]);
+        _missingMasters = FindMissing(view, repliedStoreIds);
+        return view is null ? null : new MastersStatus(view, [.. _missingMasters.Values]);
     }
 
     private IEnumerable<string> NodesToPing(MasterView? view)
     {
-        if (view is null || _isViewMissing)
+        if (view is null || _registryHasNoView)
         {
             return context.Transport.Members;
         }
@@ -181,7 +207,7 @@ internal sealed class ClusterObserver(
         return view.InSyncSet.Select(static master => master.Name);
     }
 
-    // Returns the in-sync masters whose stores have not replied, and a stopped master that has a reservation.
+    // Returns the in-sync masters whose stores have not replied, and a master with a restart reservation.
     private FrozenDictionary<Guid, MissingMaster> FindMissing(MasterView? view, HashSet<Guid> liveStores)
     {
         DateTimeOffset now = context.Time.GetUtcNow();
@@ -207,21 +233,21 @@ internal sealed class ClusterObserver(
         {
             if (!liveStores.Contains(storeId))
             {
-                DateTimeOffset since = _missing.GetValueOrDefault(storeId)?.Since ?? now;
+                DateTimeOffset since = _missingMasters.GetValueOrDefault(storeId)?.Since ?? now;
                 missing.Add(storeId, new MissingMaster(name, since, IsInMaintenance(view, storeId)));
             }
         }
     }
 
-    // Only an orderly stop leaves a reservation. A master that is cut off or killed counts as failed, even if its
-    // maintenance was announced.
+    // True if an operator has announced maintenance for this master, and the master has then stopped in an orderly way.
+    // Only such a stop leaves a restart reservation in the view. A master that is cut off or killed counts as failed.
     private static bool IsInMaintenance(MasterView view, Guid storeId) =>
         view.Reservation?.StoreId == storeId
         && Maintenance.All(view.Maintenance).Any(maintenance => maintenance.StoreId == storeId);
 
     private async Task CheckRegistryAsync()
     {
-        long epochBeforeCall = _seenEpoch;
+        long epochBeforeCall = _epochAtLastUpdate;
         StorageReport? report = null;
         await context.CallRegistryAsync(async registry =>
         {
@@ -247,24 +273,25 @@ internal sealed class ClusterObserver(
             views.Adopt(stored);
         }
 
-        // Without a reply, the registry may still have the view.
+        // Without a reply it is unknown whether the registry has the view, so the fields below keep their values.
         if (report is null)
         {
             return;
         }
 
-        _isViewMissing = report.View is null;
+        _registryHasNoView = report.View is null;
         _awaitedMaster = report.AwaitedMaster;
-        _olderStore = report.OlderStore;
+        _refusedOlderStore = report.OlderStore;
         if (report.AwaitedMaster is null)
         {
-            // A view that appeared during the call may be the first one, which the registry has not lost.
-            _checkedEpoch = epochBeforeCall;
+            // Only views from before the call count. One that appeared during the call may be the cluster's first view,
+            // which the registry stored after its reply.
+            _epochCoveredByRegistryReply = epochBeforeCall;
         }
         else
         {
-            // A registry that awaits a master has certainly lost a view.
-            _checkedEpoch = views.Newest?.Epoch ?? long.MaxValue;
+            // The registry waits for a master only while it restores a lost view. So any view known by now counts.
+            _epochCoveredByRegistryReply = views.Newest?.Epoch ?? long.MaxValue;
         }
     }
 
@@ -279,26 +306,27 @@ internal sealed class ClusterObserver(
         _loggedConflict = conflict;
     }
 
-    // Logs the start and the end of a full store. Every node follows the state, so a new primary can log the end.
-    private void LogStoreLimit()
+    // Logs when the store becomes full, and when it has room again. Only the primary logs. But every node tracks the
+    // state, so that a new primary can log the end of what its predecessor logged.
+    private void TrackAndLogFullStore()
     {
         // If writes are refused for another reason, it is unknown whether the store is full.
-        bool isKnown = _now.IsStoreFull || _now.IsWritable;
-        if (!isKnown || _now.Refusal == _storeLimit)
+        bool isKnown = _availability.IsStoreFull || _availability.IsWritable;
+        if (!isKnown || _availability.Refusal == _storeFullRefusal)
         {
             return;
         }
 
-        _storeLimit = _now.Refusal;
-        if (_primary?.Id != context.Self)
+        _storeFullRefusal = _availability.Refusal;
+        if (_primaryReply?.Id != context.Self)
         {
             return;
         }
 
-        if (_now.IsStoreFull)
+        if (_availability.IsStoreFull)
         {
-            context.Log.StoreIsFull(_now.Reason!);
-            context.Events.StoreIsFull(_now.Reason!);
+            context.Log.StoreIsFull(_availability.Reason!);
+            context.Events.StoreIsFull(_availability.Reason!);
         }
         else
         {
@@ -307,17 +335,17 @@ internal sealed class ClusterObserver(
         }
     }
 
-    // Logs the start and the end of an outage.
-    private void LogOutage()
+    // Counts the rounds of an outage, and logs its start and its end.
+    private void CountAndLogOutage()
     {
         int before = _outageRounds;
-        bool cannotReplacePrimary = _now.Refusal == WriteRefusal.PrimarySilent && !_now.IsRegistryReachable;
-        bool isOutage = _now.Refusal == WriteRefusal.MastersMissing || cannotReplacePrimary;
+        bool cannotReplacePrimary = _availability.Refusal == WriteRefusal.PrimarySilent && !_availability.IsRegistryReachable;
+        bool isOutage = _availability.Refusal == WriteRefusal.MastersMissing || cannotReplacePrimary;
         _outageRounds = isOutage ? Math.Min(before + 1, RoundsBeforeOutage) : 0;
         if (_outageRounds == RoundsBeforeOutage && before < RoundsBeforeOutage && views.Newest is { } view)
         {
-            context.Log.WritesRefused(view.Epoch, view.Primary.Name, _now.Reason!);
-            context.Events.WritesRefused(view.Epoch, view.Primary.Name, _now.Reason!);
+            context.Log.WritesRefused(view.Epoch, view.Primary.Name, _availability.Reason!);
+            context.Events.WritesRefused(view.Epoch, view.Primary.Name, _availability.Reason!);
         }
         else if (_outageRounds == 0 && before == RoundsBeforeOutage)
         {

@@ -11,20 +11,27 @@ namespace Diststore.Core.Nodes.Health;
 internal sealed class IsolationCheck(NodeContext context)
 {
     private volatile bool _isIsolated;
-    private bool _hasReachedOthers; // at some time since its start
+    private bool _hasReachedOthers; // at some time since this node's start
     private bool _mayBeIsolated; // no other node replied in the last round
     private bool _isPinging;
 
-    /// <summary>True if no other node has replied, in a round and then to pings of all members. Thread-safe.</summary>
+    /// <summary>
+    /// True if no other node replied in the last round of <see cref="ClusterObserver"/>, nor to the pings of all
+    /// members that followed. Thread-safe.
+    /// </summary>
     public bool IsIsolated => _isIsolated;
 
-    /// <summary>Evaluates the replies of a round of the observer, which usually pings only the masters.</summary>
+    /// <summary>
+    /// Evaluates the replies to one round of pings by <see cref="ClusterObserver"/>. A round usually pings only the
+    /// masters. So if none has replied, all members are pinged before this node counts as isolated.
+    /// </summary>
     public void OnRound(MasterView? view, IEnumerable<PingReply> replies)
     {
         bool reachesOthers = replies.Any(reply => reply.Id.Name != context.Self.Name);
         _hasReachedOthers |= reachesOthers;
 
-        // The first node that starts must become ready. Otherwise a rolling start would never start the second one.
+        // A node that has never reached another one is not isolated. The first node of a cluster must become ready,
+        // because a rolling start begins the second node only then.
         _mayBeIsolated = !reachesOthers && _hasReachedOthers && !ServesAlone(view);
         if (!_mayBeIsolated)
         {

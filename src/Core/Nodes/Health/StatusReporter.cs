@@ -15,7 +15,7 @@ internal sealed class StatusReporter(
     RoleManager roleManager,
     LocalCache copies,
     ClusterObserver observer,
-    RoleChanges roles
+    RoleChanges roleChanges
 )
 {
     /// <summary>True if the node has started its loops.</summary>
@@ -28,33 +28,37 @@ internal sealed class StatusReporter(
     {
         string[] members = [.. context.Transport.Members];
         PingReply?[] pings = await Task.WhenAll(members.Select(PingAsync));
-        MasterView? newest = roleManager.Views.Newest;
-        NodeStatus[] nodes = [.. members.Zip(pings, (name, ping) => ToStatus(name, ping, newest))];
+        MasterView? newestView = roleManager.Views.Newest;
+        NodeStatus[] nodes = [.. members.Zip(pings, (name, ping) => ToStatus(name, ping, newestView))];
         PingReply[] replies = [.. pings.OfType<PingReply>()];
         MastersStatus? masters = observer.Update(replies);
         VoterReport[] voterReports = [.. replies.Select(static reply => reply.Voters).OfType<VoterReport>()];
         VoterStatus[] voters = VoterReport.Merge(voterReports).Voters;
         DownNode[] down = [.. context.Settings.Down().ExceptBy(members, static node => node.Name)];
 
-        // The status lists missing masters, down nodes and unreachable nodes. So they need no second warning.
+        // A node gets at most one mention as absent. The status lists missing masters itself, so they get no warning as
+        // down nodes. A silent voter gets no warning if it is already listed as missing, down or unreachable.
         IEnumerable<MissingMaster> missingMasters = masters?.Missing ?? [];
-        string[] missing = [.. missingMasters.Select(static master => master.Name)];
+        string[] missingMasterNames = [.. missingMasters.Select(static master => master.Name)];
         IEnumerable<string> unreachable = members.Except(replies.Select(static reply => reply.Id.Name));
-        string[] alreadyListed = [.. missing, .. down.Select(static node => node.Name), .. unreachable];
-        IEnumerable<DownNode> otherDown = down.ExceptBy(missing, static node => node.Name);
+        string[] alreadyListed = [.. missingMasterNames, .. down.Select(static node => node.Name), .. unreachable];
+        IEnumerable<DownNode> downExceptMasters = down.ExceptBy(missingMasterNames, static node => node.Name);
         IEnumerable<VoterStatus> silentVoters = voters.Where(voter =>
             !voter.Answers && !alreadyListed.Contains(voter.Name)
         );
         string[] warnings =
         [
             .. NodeComparison.WarningsOf(replies),
-            .. otherDown.Select(node => DownWarning(node, voters)),
+            .. downExceptMasters.Select(node => DownWarning(node, voters)),
             .. silentVoters.Select(static voter => $"{voter}: this voter does not answer"),
         ];
         return new ClusterStatus(masters, nodes, Name, observer.Now, warnings, voters, down);
     }
 
-    /// <summary>Pings a node, but calls this one directly. Otherwise a busy process would seem unreachable.</summary>
+    /// <summary>
+    /// Pings a node. A ping of this node bypasses the transport. Otherwise a busy process would seem unreachable to
+    /// itself.
+    /// </summary>
     public async Task<PingReply?> PingAsync(string member)
     {
         if (member == Name)
@@ -69,19 +73,22 @@ internal sealed class StatusReporter(
         );
     }
 
-    /// <summary>Answers a ping. With <paramref name="write"/>, writes to the store first.</summary>
+    /// <summary>
+    /// Answers a ping. If <paramref name="write"/> is true, first passes the newest view to the store, so that the
+    /// reply shows that the store can write.
+    /// </summary>
     public async Task<PingReply> HandlePingAsync(bool write)
     {
         IStore store = context.Store;
-        if (write && roleManager.Views.Newest is { } newest)
+        if (write && roleManager.Views.Newest is { } newestView)
         {
-            await store.AdoptAsync(newest, roleManager.Role == NodeRole.Primary);
+            await store.AdoptAsync(newestView, roleManager.Role == NodeRole.Primary);
         }
 
         StoreState state = store.State;
         IReadOnlyList<QuarantinedStore> quarantined = context.Quarantine.All;
         List<string> warnings = CollectWarnings(quarantined);
-        long replicatedKeys = ReportsStoredKeys() ? state.Entries : copies.Count;
+        long replicatedKeys = CountsStoreInsteadOfCopies() ? state.Entries : copies.Count;
         VoterReport voters = context.Settings.Voters();
         return new PingReply(
             context.Self,
@@ -93,7 +100,7 @@ internal sealed class StatusReporter(
             HasReplicatedData: state.Applied.Sequence > 0,
             state.Candidate,
             roleManager.Role,
-            roles.IsStopping,
+            roleChanges.IsStopping,
             roleManager.Learner?.Report,
             state.History,
             state.SyncPosition,
@@ -101,7 +108,7 @@ internal sealed class StatusReporter(
             roleManager.Primary?.Problems,
             context.Settings.Url,
             context.Settings.Version,
-            roles.HasSteppedDown,
+            roleChanges.HasSteppedDown,
             IsStarting: !HasStarted,
             ClusterIdentity: state.ClusterIdentity,
             Warnings: warnings.Count > 0 ? [.. warnings] : null,
@@ -118,11 +125,11 @@ internal sealed class StatusReporter(
         );
     }
 
-    private static NodeStatus ToStatus(string name, PingReply? ping, MasterView? newest)
+    private static NodeStatus ToStatus(string name, PingReply? ping, MasterView? newestView)
     {
         if (ping is null)
         {
-            NodeRole expectedRole = newest?.RoleOf(name) ?? NodeRole.Copies;
+            NodeRole expectedRole = newestView?.RoleOf(name) ?? NodeRole.Copies;
             return new NodeStatus(
                 name,
                 expectedRole,
@@ -136,9 +143,9 @@ internal sealed class StatusReporter(
 
         // A node that does not know the newest view yet will soon take the role that this view gives it.
         NodeRole role = ping.Role;
-        if (newest is not null && ping.HighestEpoch < newest.Epoch)
+        if (newestView is not null && ping.HighestEpoch < newestView.Epoch)
         {
-            role = newest.RoleOf(ping.Id);
+            role = newestView.RoleOf(ping.Id);
         }
 
         return new NodeStatus(
@@ -204,7 +211,8 @@ internal sealed class StatusReporter(
         return applied;
     }
 
-    private bool ReportsStoredKeys()
+    // True if the number of keys in a ping reply is that of the store, and not that of the copies.
+    private bool CountsStoreInsteadOfCopies()
     {
         if (roleManager.ReadSource.IsFromStore || roleManager.Role == NodeRole.Learner)
         {

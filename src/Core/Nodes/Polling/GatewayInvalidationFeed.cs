@@ -10,22 +10,31 @@ namespace Diststore.Core.Nodes.Polling;
 /// Answers the polls of gateways and of <c>CLIENT TRACKING</c>: lists the latest changes of this node's data, and
 /// reports how fresh the data is. A poll can wait for the next change. Node scheduler only.
 /// </summary>
+/// <remarks>
+/// A reply has changes from two sources. The node's list of recent changes is complete, and ordered by log position.
+/// Invalidations that arrived by datagram can be newer, but some may be lost. This class numbers them as they arrive.
+/// </remarks>
 internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager roleManager, InvalidationPoller poller)
 {
     /// <summary>The number of polls that can wait. Further ones are answered at once.</summary>
     public const int MaxWaiting = 1024;
 
-    /// <summary>The number of remembered invalidations. Gateways can miss older ones, like datagrams.</summary>
+    /// <summary>
+    /// The number of invalidations from datagrams that are remembered. A gateway misses older ones. That is harmless,
+    /// because the list of recent changes delivers them later.
+    /// </summary>
     public const int MaxInvalidations = 1024;
 
-    private readonly Queue<ChangedKey> _invalidations = new();
+    private readonly Queue<ChangedKey> _datagramInvalidations = new();
     private readonly AsyncCondition _changed = new();
-    private long _lastNumber; // of the newest invalidation
-    private int _waiting;
 
-    // The age of the data that this node serves; null if it serves none. On a master, the list of recent changes has
-    // every write that was acknowledged longer ago than this age.
-    private TimeSpan? Age
+    // The number of the newest element of _datagramInvalidations.
+    private long _lastInvalidationNumber;
+    private int _waitingPolls;
+
+    // The age of the data that this node serves; null if it serves none. The reply carries this age. That is valid on a
+    // master too: its list of recent changes has every write that was acknowledged longer ago than this age.
+    private TimeSpan? DataAge
     {
         get
         {
@@ -53,13 +62,13 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     {
         foreach (ChangedKey change in changes)
         {
-            if (_invalidations.Count == MaxInvalidations)
+            if (_datagramInvalidations.Count == MaxInvalidations)
             {
-                _invalidations.Dequeue();
+                _datagramInvalidations.Dequeue();
             }
 
-            _invalidations.Enqueue(change);
-            _lastNumber++;
+            _datagramInvalidations.Enqueue(change);
+            _lastInvalidationNumber++;
         }
 
         _changed.NotifyAll();
@@ -72,39 +81,40 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     public async Task<GatewayInvalidationReply?> HandleAsync(GatewayInvalidationRequest request)
     {
         TimeSpan wait = LimitToMaxWait(request.Wait);
-        bool isUpToDate = Age is not null && HasAllChanges(request);
+        bool isUpToDate = DataAge is not null && HasAllChanges(request);
         bool mayWait = wait > TimeSpan.Zero && isUpToDate;
-        bool isBusy = mayWait && _waiting >= MaxWaiting;
+        bool isBusy = mayWait && _waitingPolls >= MaxWaiting;
         if (mayWait && !isBusy)
         {
-            _waiting++;
+            _waitingPolls++;
             try
             {
                 await _changed.WaitAsync(wait, context.Time, context.Stopping);
             }
             finally
             {
-                _waiting--;
+                _waitingPolls--;
             }
         }
 
-        if ((Age ?? TimeSpan.MaxValue) > request.MaxAge)
+        if ((DataAge ?? TimeSpan.MaxValue) > request.MaxAge)
         {
-            // The gateway allows about MaxAge for the response. A stale response is better than a timeout, after which
-            // the gateway would poll another node.
+            // The data is older than the gateway wants, so this node polls the primary first. The gateway's timeout for
+            // the reply is about as long as MaxAge, so this node waits only half of that. A reply with old data is
+            // better than a timeout, after which the gateway would poll another node.
             TimeSpan refreshTimeout = LimitToMaxWait(request.MaxAge) / 2;
             await Task.WhenAny(poller.RefreshAsync(), Task.Delay(refreshTimeout, context.Time));
         }
 
-        if (Age is not { } age)
+        if (DataAge is not { } age)
         {
             return null;
         }
 
         InvalidationPage page = roleManager.Changes.PageAfter(PositionOf(request), age);
-        int missed = (int)Math.Min(CountMissedInvalidations(request), MaxInvalidations);
-        page = page with { Changes = [.. page.Changes, .. _invalidations.TakeLast(missed)] };
-        var lastInvalidation = new InvalidationNumber(context.Self.IncarnationId, _lastNumber);
+        int missedCount = (int)Math.Min(CountMissedInvalidations(request), MaxInvalidations);
+        page = page with { Changes = [.. page.Changes, .. _datagramInvalidations.TakeLast(missedCount)] };
+        var lastInvalidation = new InvalidationNumber(context.Self.IncarnationId, _lastInvalidationNumber);
         return new GatewayInvalidationReply(page, lastInvalidation, isBusy);
     }
 
@@ -118,9 +128,10 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     private LogPosition? PositionOf(GatewayInvalidationRequest request) =>
         request.History == roleManager.Changes.History ? request.Since : null;
 
-    // The number of invalidations that have arrived by datagram since the gateway last polled this node.
+    // The number of invalidations that have arrived by datagram since the gateway last polled this node. It is 0 if the
+    // gateway's number comes from another node or incarnation, because the numbers are then not comparable.
     private long CountMissedInvalidations(GatewayInvalidationRequest request) =>
         request.LastInvalidation.IncarnationId == context.Self.IncarnationId
-            ? _lastNumber - request.LastInvalidation.Number
+            ? _lastInvalidationNumber - request.LastInvalidation.Number
             : 0;
 }

@@ -14,33 +14,38 @@ namespace Diststore.Core.Nodes.Polling;
 /// </summary>
 internal sealed class InvalidationPoller
 {
-    // The period is a quarter of the bound. So three polls fit into the bound, and a quarter remains for the response.
-    private const int PollsWithinBound = 4;
+    // The period between polls is a quarter of LocalOnlyBound, which is at most the staleness bound. So three polls fit
+    // into that time, and a quarter remains for the response.
+    private const int PeriodsPerBound = 4;
 
     // Pages per poll, so that a node that has fallen behind does not read pages forever.
-    private const int MaxPages = 64;
+    private const int MaxPagesPerPoll = 64;
 
     private static readonly TimeSpan MinReplyTimeout = TimeSpan.FromMilliseconds(100);
 
     private readonly NodeContext _context;
     private readonly RoleManager _roleManager;
     private readonly PrimaryLocator _locator;
-    private readonly SingleFlight<bool> _poll;
+    private readonly SingleFlight<bool> _sharedPoll;
 
-    private PrimaryTimestamp _primaryTimestamp; // from the last response; another primary ignores it
+    // The primary's timestamp in its last response. The next report on local-only entries repeats it. Another primary
+    // ignores it.
+    private PrimaryTimestamp _primaryTimestamp;
 
     public InvalidationPoller(NodeContext context, RoleManager roleManager, PrimaryLocator locator)
     {
         _context = context;
         _roleManager = roleManager;
         _locator = locator;
-        _poll = new SingleFlight<bool>(PollAsync);
+        _sharedPoll = new SingleFlight<bool>(PollAsync);
     }
 
-    // Depends on LocalOnlyBound, because each poll also renews the report about this node's local-only entries.
-    private TimeSpan Period => _context.Settings.LocalOnlyBound / PollsWithinBound;
+    // Each poll also renews this node's report on whether it has local-only entries. That report is valid only for
+    // LocalOnlyBound, so the period depends on it and not on the staleness bound.
+    private TimeSpan Period => _context.Settings.LocalOnlyBound / PeriodsPerBound;
 
-    // A later response would not keep the node current.
+    // A third of the staleness bound, within limits. The age counts from the sending, so a later response would hardly
+    // keep the node current.
     private TimeSpan ReplyTimeout
     {
         get
@@ -67,14 +72,15 @@ internal sealed class InvalidationPoller
     }
 
     /// <summary>Runs or joins a poll that begins after this call. Returns whether the node is current.</summary>
-    public Task<bool> RefreshAsync() => _poll.NextAsync();
+    public Task<bool> RefreshAsync() => _sharedPoll.NextAsync();
 
     private async Task<bool> PollAsync()
     {
         if (_roleManager.Primary is { } primary)
         {
-            // The primary confirms its own report, because it adds itself to its list of nodes with local-only entries.
-            LocalEntriesReport ownReport = _roleManager.LocalEntries.CreateReport(default);
+            // Other nodes report their local-only entries in a poll, and the primary's reply acknowledges the report.
+            // The primary adds itself to its list of nodes with such entries, so it acknowledges its own report here.
+            LocalEntriesReport ownReport = _roleManager.LocalEntries.CreateReport(timestamp: default);
             bool isCurrent = primary.IsReady && await primary.Verifier.VerifyAsync();
             if (isCurrent)
             {
@@ -84,7 +90,7 @@ internal sealed class InvalidationPoller
             return isCurrent;
         }
 
-        for (int pages = 0; pages < MaxPages; pages++)
+        for (int pages = 0; pages < MaxPagesPerPoll; pages++)
         {
             MasterView? view = _roleManager.Views.Active;
             if (view is null)
@@ -92,11 +98,11 @@ internal sealed class InvalidationPoller
                 return false;
             }
 
-            bool isMaster = _roleManager.Role == NodeRole.Secondary;
+            bool isSecondary = _roleManager.Role == NodeRole.Secondary;
             LocalEntriesReport report = _roleManager.LocalEntries.CreateReport(_primaryTimestamp);
             LocalCache.CopyState copies = _roleManager.Copies.CurrentState;
-            var request = new InvalidationRequest(view.Epoch, isMaster, copies.History, copies.CompleteThrough, report);
-            FreshnessTimestamp sent = FreshnessTimestamp.Now(_context.Time);
+            var request = new InvalidationRequest(view.Epoch, isSecondary, copies.History, copies.CompleteThrough, report);
+            FreshnessTimestamp sentAt = FreshnessTimestamp.Now(_context.Time);
             InvalidationReply? reply = await _context.CallAsync(
                 view.Primary.Name,
                 peer => peer.GetInvalidationsAsync(request),
@@ -121,12 +127,12 @@ internal sealed class InvalidationPoller
                 return false;
             }
 
-            if (isMaster)
+            if (isSecondary)
             {
-                return await _roleManager.Replication.OnInvalidationsAsync(view, reply, sent);
+                return await _roleManager.Replication.OnInvalidationsAsync(view, reply, sentAt);
             }
 
-            _roleManager.OnInvalidations(copies, page, sent);
+            _roleManager.OnInvalidations(copies, page, sentAt);
             if (page.IsComplete)
             {
                 return true;

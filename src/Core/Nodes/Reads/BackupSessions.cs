@@ -8,8 +8,9 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
-/// Serves backups in parts. The store writes into a bounded pipe and waits for the reader. An idle backup is ended,
-/// because it holds a snapshot of the store. Node scheduler only.
+/// Serves backups in parts. The store writes a backup into a pipe, and pauses while the pipe is full. The client reads
+/// the parts from that pipe. If the client stops reading, the backup is ended, because it holds a snapshot of the
+/// store. Node scheduler only.
 /// </summary>
 internal sealed class BackupSessions(NodeContext context)
 {
@@ -21,30 +22,33 @@ internal sealed class BackupSessions(NodeContext context)
 
     private static readonly TimeSpan IdleLimit = TimeSpan.FromSeconds(30);
 
-    private readonly Dictionary<Guid, Session> _open = [];
+    private readonly Dictionary<Guid, Session> _openSessions = [];
 
     /// <summary>Starts a backup.</summary>
     public BackupStart Start()
     {
-        if (_open.Count >= MaxOpen)
+        if (_openSessions.Count >= MaxOpen)
         {
             return new BackupStart(BackupOutcome.Busy, context.Settings.Name, Guid.Empty);
         }
 
         var session = new Session(RandomIds.Create(context.Random), context.Time.GetTimestamp());
-        _open[session.Id] = session;
+        _openSessions[session.Id] = session;
 
         // End the backup when the node stops. Otherwise it would keep the store open.
         session.StopRegistration = context.Stopping.UnsafeRegister(_ => End(session), state: null);
-        context.RunInBackground(WriteAsync(session));
+        context.RunInBackground(WriteBackupToPipeAsync(session));
         context.RunInBackground(EndWhenIdleAsync(session));
         return new BackupStart(BackupOutcome.Started, context.Settings.Name, session.Id);
     }
 
-    /// <summary>Reads the next part of a backup.</summary>
+    /// <summary>
+    /// Reads the next part of a backup. An empty part means that the backup is complete. A part whose bytes are
+    /// <see langword="null"/> means that the backup has failed or does not exist.
+    /// </summary>
     public async Task<BackupPart> ReadAsync(Guid id)
     {
-        if (!_open.TryGetValue(id, out Session? session))
+        if (!_openSessions.TryGetValue(id, out Session? session))
         {
             return new BackupPart(Bytes: null);
         }
@@ -68,7 +72,7 @@ internal sealed class BackupSessions(NodeContext context)
     }
 
     /// <summary>Ends a backup. Returns <see langword="false"/> if it does not exist.</summary>
-    public bool End(Guid id) => _open.TryGetValue(id, out Session? session) && End(session);
+    public bool End(Guid id) => _openSessions.TryGetValue(id, out Session? session) && End(session);
 
     private static async Task<byte[]> ReadPartAsync(PipeReader reader)
     {
@@ -79,7 +83,7 @@ internal sealed class BackupSessions(NodeContext context)
         return bytes;
     }
 
-    private async Task WriteAsync(Session session)
+    private async Task WriteBackupToPipeAsync(Session session)
     {
         try
         {
@@ -88,7 +92,8 @@ internal sealed class BackupSessions(NodeContext context)
         }
         catch (StoreFailedException e)
         {
-            // The store is damaged, so this node must fail as after any other read.
+            // The store is damaged. The reader gets the error, and the rethrow ends this node, as after any failed
+            // read.
             await session.Pipe.Writer.CompleteAsync(e);
             throw;
         }
@@ -101,7 +106,7 @@ internal sealed class BackupSessions(NodeContext context)
 
     private async Task EndWhenIdleAsync(Session session)
     {
-        while (_open.ContainsKey(session.Id))
+        while (_openSessions.ContainsKey(session.Id))
         {
             await context.Delay(IdleLimit);
             if (context.Time.GetElapsedTime(session.LastReadAt) >= IdleLimit)
@@ -113,7 +118,7 @@ internal sealed class BackupSessions(NodeContext context)
 
     private bool End(Session session)
     {
-        if (!_open.Remove(session.Id))
+        if (!_openSessions.Remove(session.Id))
         {
             return false;
         }

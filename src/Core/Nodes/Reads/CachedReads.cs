@@ -11,27 +11,31 @@ namespace Diststore.Core.Nodes.Reads;
 /// </summary>
 /// <param name="copies">The copies; <see langword="null"/> if the gateway keeps none.</param>
 /// <param name="name">The gateway's name, which results carry.</param>
-/// <param name="bound">The maximum age of a copy, unless the read sets another one.</param>
+/// <param name="stalenessBound">The maximum age of a copy, unless the read sets another one.</param>
 /// <param name="time">The clock.</param>
 /// <param name="fetch">Reads a key from the cluster.</param>
 /// <param name="fetchMany">
-/// Reads up to <see cref="BatchLimits.MaxRequests"/> keys. Returns the first results, at least one.
+/// Reads up to <see cref="BatchLimits.MaxRequests"/> keys from the cluster. Returns the results of the first keys, at
+/// least one.
 /// </param>
 internal sealed class CachedReads(
     LocalCache? copies,
     string name,
-    TimeSpan bound,
+    TimeSpan stalenessBound,
     TimeProvider time,
     Func<string, ReadOptions, ValueTask<ReadResult>> fetch,
     Func<MultiGetRequest, Task<ReadResult[]>> fetchMany
 )
 {
-    /// <summary>Limits concurrent multi-gets that call a node. Each holds the values of one response.</summary>
+    /// <summary>
+    /// Limits the concurrent multi-gets (reads of many keys) that call a node. Each holds the values of one response in
+    /// memory.
+    /// </summary>
     public const int MaxMultiGets = 64;
 
     private static readonly TimeSpan MaxMultiGetWait = TimeSpan.FromSeconds(1);
 
-    private readonly SingleFlight<SharedReadKey, ReadResult> _misses = new();
+    private readonly SingleFlight<SharedReadKey, ReadResult> _sharedFetches = new();
     private readonly MultiGet _multiGet = new(
         name,
         new ConcurrencyLimiter(
@@ -51,14 +55,16 @@ internal sealed class CachedReads(
             return fetch(key, options);
         }
 
-        // A MaxAge at or above the bound is the same as none. Only reads without one can share a call.
-        if (options.MaxAge >= bound)
+        // A MaxAge at or above the staleness bound demands nothing more. It is removed, because only reads without a
+        // MaxAge can share a call to a node.
+        if (options.MaxAge >= stalenessBound)
         {
             options = options with { MaxAge = null };
         }
 
+        // A strong read never uses a copy. The default result has no entry.
         LookupResult found = options.IsStrong ? default : copies.Find(key);
-        if (found.ToResult(options, bound, name) is { } hit)
+        if (found.ToResult(options, stalenessBound, name) is { } hit)
         {
             return new ValueTask<ReadResult>(hit);
         }
@@ -77,11 +83,13 @@ internal sealed class CachedReads(
         ReadResult[] results = FindMany(query);
         bool hasAll = results.All(static result => MultiGetResult.IsKnown(result));
 
-        // A gateway without copies leaves OnlyIfCached to the node.
+        // OnlyIfCached forbids a fetch. But a gateway without copies passes the option on, and the node applies it to
+        // its own data.
         bool mayFetch = copies is null || !query.Options.OnlyIfCached;
         if (!hasAll && mayFetch)
         {
-            // Looks again after the wait, because another read may have fetched the same keys.
+            // FillAsync may have to wait for its limiter. It then calls FindMany again, because another read may have
+            // fetched the same keys meanwhile.
             results = await _multiGet.FillAsync(
                 query,
                 MultiGetRequest.MaxValueBytes,
@@ -95,10 +103,12 @@ internal sealed class CachedReads(
 
     private ReadResult[] FindMany(MultiGetRequest query) => [.. query.Keys.Select(key => Find(key, query.Options))];
 
+    // Looks up one key of a multi-get. A multi-get returns expiry times, so a copy without its expiry time counts as a
+    // miss.
     private ReadResult Find(string key, ReadOptions options)
     {
         LookupResult found = copies?.Find(key) ?? default;
-        if (found.ToResult(options, bound, name) is { } hit && !MultiGet.LacksExpiry(hit))
+        if (found.ToResult(options, stalenessBound, name) is { } hit && !MultiGet.LacksExpiry(hit))
         {
             return hit;
         }
@@ -114,19 +124,21 @@ internal sealed class CachedReads(
 
     private async Task<ReadResult> HandleMissAsync(string key, ReadOptions options)
     {
+        // Only reads with the default consistency share a fetch.
         if (!options.AcceptsAnyCopy || options.MaxStale > TimeSpan.Zero)
         {
             return await FetchAsync(key, options);
         }
 
-        ReadResult result = await JoinFetchAsync(key, options, out bool isJoined);
-        if (isJoined && !IsReplicated(result))
+        ReadResult result = await JoinFetchAsync(key, options, out bool joinedEarlierFetch);
+        if (joinedEarlierFetch && !IsReplicated(result))
         {
-            // The shared call began before this read, so its "not found" or local-only entry may be outdated.
+            // The shared call began before this read, so its "not found" or local-only entry may be outdated. The next
+            // shared call begins after this read, so one repetition is enough.
             return await JoinFetchAsync(key, options, out _);
         }
 
-        if (isJoined && result.Age > bound)
+        if (joinedEarlierFetch && result.Age > stalenessBound)
         {
             return await FetchAsync(key, options);
         }
@@ -134,13 +146,15 @@ internal sealed class CachedReads(
         return result;
     }
 
-    private Task<ReadResult> JoinFetchAsync(string key, ReadOptions options, out bool isJoined) =>
-        _misses.JoinAsync(
+    // Starts a fetch of the key, or joins the one that another read has started.
+    private Task<ReadResult> JoinFetchAsync(string key, ReadOptions options, out bool joinedEarlierFetch) =>
+        _sharedFetches.JoinAsync(
             new SharedReadKey(key, options.Scope, options.NoStore),
             () => FetchAsync(key, new ReadOptions(options.Scope, NoStore: options.NoStore, IncludesOrigin: true)),
-            out isJoined
+            out joinedEarlierFetch
         );
 
+    // True if an entry was found, and is not local-only. A local-only entry has the version LogPosition.Zero.
     private static bool IsReplicated(in ReadResult result) =>
         result.Outcome == ReadOutcome.Found && result.Entry!.Version != LogPosition.Zero;
 
@@ -150,30 +164,34 @@ internal sealed class CachedReads(
         return results[0];
     }
 
-    // Fetches again if a node returned data that this gateway cannot serve. Keeps the entries if possible.
+    // Fetches entries, and keeps copies if possible. Fetches a second time, with a MaxAge, if an entry is too old for
+    // this gateway. The node's staleness bound may be longer, or this gateway may already know a later change.
     private async Task<ReadResult[]> FetchAndKeepAsync(ReadOptions options, Func<ReadOptions, Task<ReadResult[]>> read)
     {
-        long sent = time.GetTimestamp();
+        long sentAt = time.GetTimestamp();
         ReadResult[] results = await read(options);
         if (options.AcceptsAnyCopy && FindRequiredMaxAge(results, options) is { } maxAge)
         {
-            sent = time.GetTimestamp();
-            results = await read(options with { MaxAge = maxAge < bound ? maxAge : bound });
+            sentAt = time.GetTimestamp();
+            results = await read(options with { MaxAge = maxAge < stalenessBound ? maxAge : stalenessBound });
         }
 
         // The age counts from the time at which the request was sent.
-        TimeSpan elapsed = time.GetElapsedTime(sent);
-        return [.. results.Select(result => KeepCopy(result, options, elapsed))];
+        TimeSpan elapsed = time.GetElapsedTime(sentAt);
+        return [.. results.Select(result => KeepCopyAndAddElapsed(result, options, elapsed))];
     }
 
-    // Returns the MaxAge for a second fetch; null if this gateway can serve all results.
+    // Returns the lowest MaxAge that one of the results needs in a second fetch; null if this gateway can serve all
+    // results. Min ignores nulls.
     private TimeSpan? FindRequiredMaxAge(ReadResult[] results, ReadOptions options)
     {
-        TimeSpan readBound = options.EffectiveBound(bound);
+        TimeSpan readBound = options.EffectiveBound(stalenessBound);
         return results.Min(result => IsReplicated(result) ? copies?.MaxAgeForRefetch(result, readBound) : null);
     }
 
-    private ReadResult KeepCopy(ReadResult result, ReadOptions options, TimeSpan elapsed)
+    // Keeps a copy of the entry if possible. Returns the result with its age and remaining time to live corrected by
+    // the time that has elapsed since the request was sent.
+    private ReadResult KeepCopyAndAddElapsed(ReadResult result, ReadOptions options, TimeSpan elapsed)
     {
         TimeSpan? timeToLive = result.RemainingTimeToLive - elapsed;
         if (result is { Origin: { } origin, Entry: { } entry } && !options.NoStore)

@@ -11,7 +11,8 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
     /// <summary>Finds an entry in the copies or, on an in-sync master, in the store.</summary>
     public ValueTask<LookupResult> FindAsync(string key)
     {
-        // Read the source before the value. A later source could claim more freshness than the value has.
+        // The read source says whether this node serves its store or its copies, and how fresh that data is. It is read
+        // before the value, because a later one could claim more freshness than the value has.
         ReadSource source = roleManager.ReadSource;
         switch (source.Kind)
         {
@@ -19,7 +20,7 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
                 return default;
             case ReadSourceKind.Copies:
                 return new ValueTask<LookupResult>(copies.Find(key));
-            default:
+            default: // the store of an in-sync master
                 LogPosition applied = context.Store.State.Applied;
                 ValueTask<Entry?> read = context.Store.ReadAsync(key);
                 if (read.IsCompletedSuccessfully)
@@ -31,7 +32,10 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
         }
     }
 
-    /// <summary>Finds an entry like <see cref="FindAsync(string)"/>, but only in memory.</summary>
+    /// <summary>
+    /// Finds an entry like <see cref="FindAsync(string)"/>, but never reads the disk. So a result without an entry does
+    /// not prove that the key is missing.
+    /// </summary>
     public LookupResult Find(string key)
     {
         ReadSource source = roleManager.ReadSource;
@@ -53,14 +57,17 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
         if (source.IsFromStore)
         {
             IReadOnlyList<EntryHead?> heads = await context.Store.ReadHeadsAsync([key]);
-            return IsLive(heads[0], source) ? source.Age(context.Time) : null;
+            return ExistsUnexpired(heads[0], source) ? source.Age(context.Time) : null;
         }
 
         LookupResult found = await FindAsync(key);
         return found.Entry is null ? null : found.Age;
     }
 
-    /// <summary>Finds many keys in one read. Results end at <paramref name="maxBytes"/>, after at least one.</summary>
+    /// <summary>
+    /// Finds many keys in one read. Returns the results of the first keys: as many as have at most
+    /// <paramref name="maxBytes"/> bytes of entries, and at least one.
+    /// </summary>
     public async ValueTask<IReadOnlyList<LookupResult>> FindManyAsync(IReadOnlyList<string> keys, long maxBytes)
     {
         ReadSource source = roleManager.ReadSource;
@@ -99,10 +106,11 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
         }
 
         IReadOnlyList<EntryHead?> heads = await context.Store.ReadHeadsAsync(keys);
-        return [.. heads.Select(head => IsLive(head, source))];
+        return [.. heads.Select(head => ExistsUnexpired(head, source))];
     }
 
-    private bool IsLive(EntryHead? head, ReadSource source)
+    // The head is an entry without its value. If it is unknown whether the entry has expired, the result is false.
+    private bool ExistsUnexpired(EntryHead? head, ReadSource source)
     {
         if (head is null || head.IsTombstone)
         {
@@ -123,7 +131,7 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
         LogPosition applied
     ) => ToResult(await read, source, applied);
 
-    // Returns null if this node has no estimate of the primary's clock, which decides about expiry.
+    // Expiry times are by the primary's clock. Returns null if this node has no estimate of that clock.
     private TimeSpan? RemainingTimeToLiveOf(DateTimeOffset expiresAt, ReadSource source) =>
         expiresAt - source.PrimaryNow(context.Time);
 
@@ -146,6 +154,7 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
             return new LookupResult(entry, age, applied, source.History, timeToLive);
         }
 
+        // The entry has expired, or this node cannot tell.
         return new LookupResult(Entry: null, age, applied, source.History, IsExpiryUnknown: timeToLive is null);
     }
 }

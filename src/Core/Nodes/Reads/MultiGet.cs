@@ -4,33 +4,40 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
-/// Reads many keys, at a node and at a gateway. The caller looks up all keys in its own process. This class fetches the
-/// others in order, as many at once as one message carries, until all are known or the values fill the answer. The
-/// memory of a read is therefore limited to one answer and one fetch.
+/// Reads many keys (a multi-get), at a node and at a gateway. The caller looks up all keys in its own process. This
+/// class fetches the missing keys in order, as many at once as one message carries. It stops when all keys have a
+/// result, or the values fill the answer to the client. So a read holds at most one answer and the reply to one fetch
+/// in memory.
 /// </summary>
 /// <param name="name">The name of this process.</param>
 /// <param name="limiter">Limits the reads in progress.</param>
 internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
 {
-    /// <summary>Limits the reads that wait for a slot, each for a limited time.</summary>
+    /// <summary>Limits the reads that wait for the limiter, each for a limited time.</summary>
     public const int MaxWaiting = 1024;
 
     /// <summary>The result of a read that the limiter rejected.</summary>
     public static ReadResult TooMany(string name) =>
         new(ReadOutcome.Busy, Entry: null, name, "too many reads of many keys are waiting");
 
-    /// <summary>True if only the primary knows when the entry expires, as after a write through this process.</summary>
+    /// <summary>
+    /// True if the entry expires, but this process knows only its remaining time to live and not its expiry time. That
+    /// is so for the copy of a write through this process, because the primary assigns the expiry time. A multi-get
+    /// returns that time, so it must fetch such an entry.
+    /// </summary>
     public static bool LacksExpiry(in ReadResult read) =>
         read is { RemainingTimeToLive: not null, Entry.ExpiresAt: null };
 
-    /// <summary>Completes a read.</summary>
-    /// <param name="query">The read.</param>
-    /// <param name="maxValueBytes">The limit for the bytes of values in the answer.</param>
+    /// <summary>Completes the results of a multi-get by fetching the keys that this process lacks.</summary>
+    /// <param name="query">The keys and options of the read.</param>
+    /// <param name="maxValueBytes">
+    /// The limit for the total size of the values in the answer. The value that exceeds it is the last one.
+    /// </param>
     /// <param name="find">
     /// Returns the results of this process in the order of the keys, with <see cref="ReadOutcome.NotCached"/> for the
-    /// keys to fetch. Runs after the wait for a slot.
+    /// keys to fetch. Runs after the limiter has admitted the read.
     /// </param>
-    /// <param name="fetch">Reads the given keys. Returns the first results, at least one.</param>
+    /// <param name="fetch">Reads the given keys. Returns the results of the first keys, at least one.</param>
     /// <returns>The results of the first keys, up to the limit. Only the last result can be a failure.</returns>
     public Task<ReadResult[]> FillAsync(
         MultiGetRequest query,
@@ -47,37 +54,40 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
     )
     {
         ReadResult[] results = find();
-        long bytes = 0;
-        int count = 0; // the results before this index are part of the answer
+        long valueBytes = 0;
+        int answeredCount = 0; // the results before this index are part of the answer
         int fetchedEnd = 0; // the misses before this index have been fetched
-        while (count < results.Length && bytes <= maxValueBytes)
+        while (answeredCount < results.Length && valueBytes <= maxValueBytes)
         {
-            if (count >= fetchedEnd && results[count].Outcome == ReadOutcome.NotCached)
+            if (answeredCount >= fetchedEnd && results[answeredCount].Outcome == ReadOutcome.NotCached)
             {
-                int[] misses = IndexesOfMisses(results, from: count);
+                int[] misses = IndexesOfMisses(results, from: answeredCount);
                 ReadResult[] fetched = await fetch([.. misses.Select(index => query.Keys[index])]);
                 foreach ((int index, ReadResult result) in misses.Zip(fetched))
                 {
+                    // The fetched result keeps the reason for which the local look-up did not suffice, if it gave one.
                     Forwarding reason = results[index].Forwarding;
                     results[index] = reason == Forwarding.None ? result : result with { Forwarding = reason };
                     fetchedEnd = index + 1;
                 }
             }
 
-            ReadResult next = results[count];
-            count++;
+            ReadResult next = results[answeredCount];
+            answeredCount++;
+
+            // Any result other than "found" and "not found" is a failure, and ends the answer.
             if (!MultiGetResult.IsKnown(next))
             {
                 break;
             }
 
-            bytes += next.Entry?.Value?.Length ?? 0;
+            valueBytes += next.Entry?.Value?.Length ?? 0;
         }
 
-        return results[..count];
+        return results[..answeredCount];
     }
 
-    // Returns as many as one fetch can carry.
+    // Returns the indexes of the next keys that this process lacks, as many as one fetch can carry.
     private static int[] IndexesOfMisses(ReadResult[] results, int from)
     {
         IEnumerable<int> indexes = Enumerable.Range(from, results.Length - from);

@@ -11,7 +11,9 @@ namespace Diststore.Core.Nodes.Reads;
 /// <remarks>Pages are ordered and of limited size. Each shows what the node holds at that time.</remarks>
 internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, LocalCache copies)
 {
-    /// <summary>Limits the bytes of one page: its keys in UTF-8, and the framing of each.</summary>
+    /// <summary>
+    /// Limits the size of one page in bytes: its keys in UTF-8, plus <see cref="FramingBytes"/> for each.
+    /// </summary>
     public const int MaxPageBytes = 1 << 20;
 
     /// <summary>Limits the keys of one page.</summary>
@@ -25,7 +27,7 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
     // Bytes that a message adds to each key.
     private const int FramingBytes = 8;
 
-    // Keys that are scanned, in about 0.1 ms, before other work can run on this scheduler.
+    // A scan of the copies lets other work run after this many keys, which take about 0.1 ms.
     private const int KeysPerYield = 1024;
 
     private static readonly Comparer<string> LargestFirst = Comparer<string>.Create(
@@ -55,8 +57,9 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
     }
 
     /// <summary>
-    /// Merges two ordered slices and removes duplicates. The page ends at the smaller end of the two, because that
-    /// slice may lack keys after that point. It also ends when it is full.
+    /// Merges two ordered slices into one page, without duplicates. A slice is complete only through its
+    /// <see cref="KeySlice.End"/>, so the page stops at the smaller of the two ends. It stops earlier if it is full.
+    /// <c>Next</c> is the key after which the next page begins; <see langword="null"/> if no keys follow.
     /// </summary>
     public static (string[] Keys, string? Next) Merge(KeySlice left, KeySlice right, int maxBytes = MaxPageBytes)
     {
@@ -88,14 +91,15 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
     /// </summary>
     public static async Task<KeySlice> SmallestAsync(IEnumerable<string> keys, string? after)
     {
+        // The keys of the page so far. The largest one is at the head of the queue, and leaves when the page overflows.
         var smallest = new PriorityQueue<string, string>(LargestFirst);
         long bytes = 0;
         bool hasMore = false;
-        int seen = 0;
+        int scannedKeys = 0;
         foreach (string key in keys)
         {
-            seen++;
-            if (seen % KeysPerYield == 0)
+            scannedKeys++;
+            if (scannedKeys % KeysPerYield == 0)
             {
                 await Task.Yield();
             }
@@ -105,7 +109,7 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
                 continue;
             }
 
-            // After the first key that did not fit, larger keys belong to the next page.
+            // Once the page has overflowed, a key above its largest one belongs to a later page.
             if (hasMore && KeyOrder.Instance.Compare(key, smallest.Peek()) > 0)
             {
                 continue;
@@ -182,10 +186,11 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
         return new KeysResult(KeysOutcome.Page, keys, next, context.Settings.Name);
     }
 
-    private async Task<KeySlice> ScanStoreAsync(string? after, DateTimeOffset? now)
+    // Leaves out the entries that have expired by the primary's clock, if this node has an estimate of it.
+    private async Task<KeySlice> ScanStoreAsync(string? after, DateTimeOffset? primaryClock)
     {
         HeadPage page = await context.Store.ScanHeadsAsync(
-            new HeadScan(Prefix: "", after, MaxPageKeys, MaxPageBytes, now)
+            new HeadScan(Prefix: "", after, MaxPageKeys, MaxPageBytes, primaryClock)
         );
         return new KeySlice([.. page.Heads.Select(static head => head.Key)], page.Next);
     }

@@ -96,8 +96,9 @@ internal sealed class ReadDispatcher(
     {
         LookupResult found = await localLookup.FindAsync(key);
 
-        // A poll of the primary may confirm that the entry is still current.
-        bool needsConfirmation = ToHit(found, options: default) is null && MayExist(found);
+        // This node may hold an entry that is too old, or whose expiry it cannot judge. A poll of the primary may
+        // confirm that the entry is still current.
+        bool needsConfirmation = ToHit(found, options: default) is null && HoldsPossiblyLiveEntry(found);
         if (needsConfirmation && await context.OnSchedulerAsync(poller.RefreshAsync))
         {
             found = await localLookup.FindAsync(key);
@@ -113,7 +114,7 @@ internal sealed class ReadDispatcher(
             return new ReadResult(ReadOutcome.Found, localOnly, Name);
         }
 
-        if (MayExist(found))
+        if (HoldsPossiblyLiveEntry(found))
         {
             return Unavailable("this node has this key, but no master confirmed that it is current");
         }
@@ -121,7 +122,8 @@ internal sealed class ReadDispatcher(
         return new ReadResult(ReadOutcome.NotFound, Entry: null, Name, "this node does not have this key");
     }
 
-    private static bool MayExist(in LookupResult found) => found.Entry is not null || found.IsExpiryUnknown;
+    // IsExpiryUnknown means that this node holds an entry, but cannot tell whether it has expired.
+    private static bool HoldsPossiblyLiveEntry(in LookupResult found) => found.Entry is not null || found.IsExpiryUnknown;
 
     // Returns the results of the first keys, up to maxValueBytes. Only the last result can be a failure. If this node
     // holds all keys, the read completes on the caller's thread.
@@ -145,6 +147,7 @@ internal sealed class ReadDispatcher(
             return [StoreFailed()];
         }
 
+        // A miss has the outcome NotCached.
         int firstMiss = Array.FindIndex(results, static result => result.Outcome == ReadOutcome.NotCached);
         if (firstMiss < 0)
         {
@@ -154,6 +157,8 @@ internal sealed class ReadDispatcher(
         if (query.Options.OnlyIfCached)
         {
             context.Instruments.ReadMissed();
+
+            // The miss is this read's failure, so it is the last result.
             return results[..(firstMiss + 1)];
         }
 
@@ -168,8 +173,9 @@ internal sealed class ReadDispatcher(
     private Task<ReadResult[]> FetchMissesAsync(MultiGetRequest query, long maxValueBytes, ReadResult[] results) =>
         multiGet.FillAsync(query, maxValueBytes, () => results, keys => readPath.GetManyAsync(keys, query.Options));
 
-    // The primary answers from memory, on the caller's thread. ReadPath handles a key that is not in memory or that has
-    // a time to live, and all strong reads at other nodes.
+    // The primary verifies that it is still the primary, and then answers from memory without the node's scheduler. All
+    // other strong reads go to ReadPath: those at other nodes, and those of a key that is not in memory or has a time
+    // to live.
     private async ValueTask<ReadResult> GetStrongAsync(
         string key,
         ReadOptions options,
@@ -185,11 +191,13 @@ internal sealed class ReadDispatcher(
             {
                 LookupResult found = localLookup.Find(key);
 
-                // The view must be the same before and after the look-up. Otherwise the value could be a copy or a
-                // secondary's.
+                // The view must be the same before and after the look-up. Otherwise this node may have lost its role
+                // meanwhile, and the value could come from its copies, or from its store as a secondary.
                 bool isUsable = found.RemainingTimeToLive is null && IsReadyPrimaryIn(view);
                 if (isUsable && ToHit(found, options) is { } hit)
                 {
+                    // Forwarding.Request means that the read demanded more than the default consistency. A strong read
+                    // always reports that, even on the primary.
                     return hit with { Forwarding = Forwarding.Request };
                 }
             }
@@ -202,6 +210,7 @@ internal sealed class ReadDispatcher(
         }
     }
 
+    // True if this node serves reads as the primary, and the view is still its active one.
     private bool IsReadyPrimaryIn(MasterView? view) =>
         roleManager.ReadSource.Kind == ReadSourceKind.StoreAsPrimary && ReferenceEquals(roleManager.Views.Active, view);
 
@@ -229,6 +238,7 @@ internal sealed class ReadDispatcher(
         }
     }
 
+    // Continues the read in ReadPath, on the node's scheduler.
     private Task<ReadResult> ForwardAsync(
         string key,
         ReadOptions options,
@@ -247,6 +257,7 @@ internal sealed class ReadDispatcher(
             return Forwarding.Miss;
         }
 
+        // If the entry is within the staleness bound, the request itself has demanded more.
         return found.Age > context.Settings.MaxStaleness ? Forwarding.Stale : Forwarding.Request;
     }
 

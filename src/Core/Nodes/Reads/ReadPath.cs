@@ -16,13 +16,13 @@ namespace Diststore.Core.Nodes.Reads;
 /// <list type="number">
 /// <item><see cref="ReadDispatcher"/> tries this node's own data first, unless the read is strong. If the entry is
 /// missing or too old, the read continues here.</item>
-/// <item>Concurrent reads of a key share one search.</item>
-/// <item>A node that is not an in-sync master sends a who-has query, and fetches from the first holder that
-/// answers.</item>
+/// <item>Concurrent reads of a key share one <em>search</em>, which consists of the following steps.</item>
+/// <item>A node that is not an in-sync master sends a who-has query. It fetches from the first
+/// <em>holder</em>: a node that responds that it has the key.</item>
 /// <item>Without a fresh value it asks the primary, which alone can say that a key does not exist.</item>
 /// <item>For a missing key, <see cref="LocalSearch"/> looks for a local-only entry, if the read includes them.</item>
 /// </list>
-/// Strong reads and reads with a minimum position skip the search and go to the primary.
+/// Strong reads and reads with a minimum sequence share no search and ask no holders. They go to the primary.
 /// </remarks>
 internal sealed class ReadPath(
     NodeContext context,
@@ -33,19 +33,21 @@ internal sealed class ReadPath(
     PeerFetcher fetcher
 )
 {
-    // Keys of a multi-get that are read one by one at the same time. Each may have a value of the largest size.
-    private const int MaxSingleReads = 4;
+    // If the primary does not answer a multi-get, this many of its keys are read at a time, each by an ordinary get.
+    // The number is small, because each key may have a value of the largest size.
+    private const int MaxConcurrentSingleReads = 4;
 
     private readonly LocalSearch _localSearch = new(context, locator);
     private readonly SingleFlight<SharedReadKey, ReadResult> _searches = new();
 
     private string Name => context.Settings.Name;
 
-    private TimeSpan Bound => context.Settings.MaxStaleness;
+    private TimeSpan StalenessBound => context.Settings.MaxStaleness;
 
-    // The maximum age of the primary's list of nodes with local-only entries. The other half of the bound is for the
-    // reply.
-    private TimeSpan MaxHolderListAge => context.Settings.LocalOnlyBound / 2;
+    // The primary's "not found" lists the nodes that may have local-only entries. That list is valid for
+    // LocalOnlyBound. The list may be half that old when the primary replies; the other half is left for the reply's
+    // way back.
+    private TimeSpan MaxLocalOnlyListAge => context.Settings.LocalOnlyBound / 2;
 
     /// <summary>Reads a key from other nodes. <paramref name="reason"/> is why this node could not serve it.</summary>
     public async Task<ReadResult> GetAsync(string key, ReadOptions options, Forwarding reason)
@@ -63,16 +65,17 @@ internal sealed class ReadPath(
             return result with { Forwarding = reason };
         }
 
-        result = await JoinSearchAsync(key, options, out bool isJoined);
-        if (isJoined && MayHaveMissedLocalOnly(options, result))
+        result = await JoinSearchAsync(key, options, out bool joinedEarlierSearch);
+        if (joinedEarlierSearch && MayHaveMissedLocalOnly(options, result))
         {
-            // A shared search may have missed a local-only entry that was written or deleted since. Search again.
+            // The shared search began before this read, so it may have missed a local-only entry that was written or
+            // deleted in between. The next shared search begins after this read, so one repetition is enough.
             result = await JoinSearchAsync(key, options, out _);
         }
 
         // The result of a shared search may be older than this read allows.
         bool hasAnswer = result.Outcome is ReadOutcome.Found or ReadOutcome.NotFound;
-        if (hasAnswer && result.Age > options.EffectiveBound(Bound))
+        if (hasAnswer && result.Age > options.EffectiveBound(StalenessBound))
         {
             result = await AskPrimaryAsync(key, options);
         }
@@ -84,8 +87,8 @@ internal sealed class ReadPath(
     }
 
     /// <summary>
-    /// Reads many keys, and returns the first results, at least one. Asks the primary for all keys in one call. If it
-    /// gives no result, reads the first few keys one by one.
+    /// Reads many keys, and returns the results of the first keys, at least one. Asks the primary for all keys in one
+    /// call. If the primary gives no result, reads the first few keys, each by an ordinary get.
     /// </summary>
     public async Task<ReadResult[]> GetManyAsync(string[] keys, ReadOptions options)
     {
@@ -95,10 +98,11 @@ internal sealed class ReadPath(
         }
 
         ReadResult[] results = await Task.WhenAll(
-            keys.Take(MaxSingleReads).Select(key => GetAsync(key, options, Forwarding.Miss))
+            keys.Take(MaxConcurrentSingleReads).Select(key => GetAsync(key, options, Forwarding.Miss))
         );
         for (int i = 0; i < results.Length; i++)
         {
+            // A multi-get returns expiry times. Another node's copy may lack that time, but the primary has it.
             if (MultiGet.LacksExpiry(results[i]))
             {
                 results[i] = await AskPrimaryAsync(keys[i], options);
@@ -132,18 +136,19 @@ internal sealed class ReadPath(
     }
 
     // Concurrent misses for one key share one search.
-    private Task<ReadResult> JoinSearchAsync(string key, ReadOptions options, out bool isJoined) =>
+    private Task<ReadResult> JoinSearchAsync(string key, ReadOptions options, out bool joinedEarlierSearch) =>
         _searches.JoinAsync(
             new SharedReadKey(key, options.Scope, options.NoStore),
             () => SearchAsync(key, options),
-            out isJoined
+            out joinedEarlierSearch
         );
 
     private async Task<ReadResult> SearchAsync(string key, ReadOptions options)
     {
         bool includesLocalOnly = options.Scope == ReadScope.IncludingLocalOnly;
 
-        // An in-sync master holds all replicated keys. If it misses one, only the primary can confirm that.
+        // An in-sync master holds all replicated keys, so other nodes cannot have more. If it lacks the key or its data
+        // is too old, it asks the primary.
         bool searchesHolders = !roleManager.ReadSource.IsFromStore;
         WhoHasQuery? query = null;
         if (searchesHolders || includesLocalOnly)
@@ -153,6 +158,7 @@ internal sealed class ReadPath(
 
         try
         {
+            // An in-sync master uses the query only to find local-only entries, and not to find holders of a copy.
             WhoHasQuery? holderQuery = searchesHolders ? query : null;
             PeerReply? fetched = null;
             if (holderQuery is not null)
@@ -162,17 +168,17 @@ internal sealed class ReadPath(
 
             if (fetched is null)
             {
-                TimeSpan maxAge = includesLocalOnly ? MaxHolderListAge : Bound;
+                TimeSpan maxAge = includesLocalOnly ? MaxLocalOnlyListAge : StalenessBound;
                 var request = new FetchRequest(key, maxAge, IncludesLocalHolders: includesLocalOnly);
                 fetched = await FetchFromPrimaryAsync(request, holderQuery);
             }
 
             if (fetched?.Reply.Entry is not null)
             {
-                return Found(fetched, options);
+                return KeepCopyAndReturnFound(fetched, options);
             }
 
-            return await NotFoundAsync(fetched, key, options, query);
+            return await ResultWithoutReplicatedEntryAsync(fetched, key, options, query);
         }
         finally
         {
@@ -180,22 +186,22 @@ internal sealed class ReadPath(
         }
     }
 
-    // Creates the request to the primary. A read that demands more freshness than the staleness bound becomes strong.
-    private FetchRequest RequestOf(string key, ReadOptions options)
+    // A read that demands more freshness than the staleness bound becomes a strong read.
+    private FetchRequest CreateRequestToPrimary(string key, ReadOptions options)
     {
-        TimeSpan readBound = options.EffectiveBound(Bound);
+        TimeSpan readBound = options.EffectiveBound(StalenessBound);
         bool includesLocalOnly = options.Scope == ReadScope.IncludingLocalOnly;
-        TimeSpan defaultMaxAge = includesLocalOnly ? MaxHolderListAge : Bound;
+        TimeSpan defaultMaxAge = includesLocalOnly ? MaxLocalOnlyListAge : StalenessBound;
         return new FetchRequest(
             key,
             MaxAge: readBound < defaultMaxAge ? readBound : defaultMaxAge,
-            IsStrong: options.IsStrong || readBound < Bound,
+            IsStrong: options.IsStrong || readBound < StalenessBound,
             options.MinSequence,
             IncludesLocalHolders: includesLocalOnly
         );
     }
 
-    // Returns the first results that fit into one message; none if the primary gave no answer.
+    // Returns the results of the first keys, as many as fit into one message; none if the primary gave no answer.
     private async Task<ReadResult[]> FetchManyFromPrimaryAsync(string[] keys, ReadOptions options)
     {
         if (await locator.FindViewAsync(writer: null) is not { } view)
@@ -205,7 +211,7 @@ internal sealed class ReadPath(
 
         (IReadOnlyList<PeerReply> fetched, bool wasCalled) = await fetcher.FetchManyAsync(
             view.Primary.Name,
-            [.. keys.Select(key => RequestOf(key, options))]
+            [.. keys.Select(key => CreateRequestToPrimary(key, options))]
         );
         PeerReply[] replies =
         [
@@ -213,21 +219,22 @@ internal sealed class ReadPath(
         ];
         if (replies.Length == 0 && wasCalled)
         {
-            locator.OnPrimaryFailed(view, fetched.Count > 0 ? fetched[0].Reply.View : null);
+            locator.OnPrimaryFailed(view, repliedView: fetched.Count > 0 ? fetched[0].Reply.View : null);
         }
 
         context.Instruments.ReadMissed(replies.Length);
-        return [.. replies.Select(reply => reply.Reply.Entry is null ? NotFound(reply) : Found(reply, options))];
+        return [.. replies.Select(reply => reply.Reply.Entry is null ? NotFound(reply) : KeepCopyAndReturnFound(reply, options))];
     }
 
-    // Does not search the copies of other nodes.
+    // Reads a key from the primary, without looking for copies on other nodes. The who-has query below only looks for a
+    // local-only entry, after the primary has answered "not found".
     private async Task<ReadResult> AskPrimaryAsync(string key, ReadOptions options)
     {
         bool includesLocalOnly = options.Scope == ReadScope.IncludingLocalOnly;
-        PeerReply? fetched = await FetchFromPrimaryAsync(RequestOf(key, options));
+        PeerReply? fetched = await FetchFromPrimaryAsync(CreateRequestToPrimary(key, options));
         if (fetched?.Reply.Entry is not null)
         {
-            return Found(fetched, options);
+            return KeepCopyAndReturnFound(fetched, options);
         }
 
         WhoHasQuery? query = null;
@@ -238,7 +245,7 @@ internal sealed class ReadPath(
 
         try
         {
-            return await NotFoundAsync(fetched, key, options, query);
+            return await ResultWithoutReplicatedEntryAsync(fetched, key, options, query);
         }
         finally
         {
@@ -246,9 +253,10 @@ internal sealed class ReadPath(
         }
     }
 
-    // No entry was fetched: no node answered, or the masters do not have the key. A node that the primary names may
-    // hold it local-only.
-    private async Task<ReadResult> NotFoundAsync(
+    // Ends a read that has fetched no entry. If fetched is null, no master answered, and the read fails. Otherwise it
+    // is the primary's "not found". One of the nodes that this reply lists may still hold the key as a local-only
+    // entry.
+    private async Task<ReadResult> ResultWithoutReplicatedEntryAsync(
         PeerReply? fetched,
         string key,
         ReadOptions options,
@@ -289,8 +297,8 @@ internal sealed class ReadPath(
     private ReadResult NotFound(PeerReply fetched) =>
         new(ReadOutcome.NotFound, Entry: null, Name, "no node has this key", fetched.Age(context.Time));
 
-    // Keeps a copy of the fetched entry if possible, and returns the result.
-    private ReadResult Found(PeerReply fetched, ReadOptions options)
+    // The entry is not kept if the read forbids it, or if the local cache refuses it.
+    private ReadResult KeepCopyAndReturnFound(PeerReply fetched, ReadOptions options)
     {
         FetchReply reply = fetched.Reply;
         TimeSpan? timeToLive = reply.RemainingTimeToLive - fetched.SentAt.Age(context.Time);
@@ -312,6 +320,8 @@ internal sealed class ReadPath(
         );
     }
 
+    // True if a put or delete of a local-only entry could have changed the result. Such an entry has the version
+    // LogPosition.Zero.
     private static bool MayHaveMissedLocalOnly(ReadOptions options, in ReadResult result)
     {
         if (options.Scope != ReadScope.IncludingLocalOnly)
@@ -331,10 +341,11 @@ internal sealed class ReadPath(
         {
             if (query.TryDequeueHolder(out string holder))
             {
-                PeerReply? fetched = await FetchAsync("fetch", holder, new FetchRequest(query.Key, Bound));
-                if (fetched is { Reply.Status: FetchStatus.Found } && fetched.Age(context.Time) <= Bound)
+                PeerReply? fetched = await FetchAsync("fetch", holder, new FetchRequest(query.Key, StalenessBound));
+                if (fetched is { Reply.Status: FetchStatus.Found } && fetched.Age(context.Time) <= StalenessBound)
                 {
-                    // The holder may lag behind this node, which may just have deleted the key.
+                    // This node may already know a later change of the key than the holder, such as a delete by its own
+                    // client. The primary must then be asked.
                     return roleManager.Copies.IsOutdated(fetched.Reply.Entry!) ? null : fetched;
                 }
             }
@@ -346,6 +357,8 @@ internal sealed class ReadPath(
             {
                 context.Instruments.QueryTimedOut();
                 bool askedOnlySample = !query.AsksEveryNode && QuerySampler.IsSampling(context.Transport.Members.Count);
+
+                // In a large cluster, only the masters and a random sample of the other nodes handle a query.
                 if (query.IsAnswered || !askedOnlySample)
                 {
                     return null;
@@ -358,8 +371,9 @@ internal sealed class ReadPath(
         }
     }
 
-    // Returns null if neither the primary nor the secondary answers for a while. If the primary fails, the who-has
-    // query goes out once more, to all nodes.
+    // Asks the primary. If it fails, asks the secondary, unless the read is strong. If that gives no entry either and
+    // the read has a who-has query, sends the query once more, to all nodes. Repeats the calls to the masters for a
+    // limited time, and then returns null.
     private Task<PeerReply?> FetchFromPrimaryAsync(FetchRequest request, WhoHasQuery? query = null)
     {
         return locator.CallPrimaryAsync<PeerReply>(TryOnceAsync);
@@ -369,9 +383,10 @@ internal sealed class ReadPath(
             PeerReply? fetched = await FetchAsync("ask primary", view.Primary.Name, request);
             if (fetched is { Reply.Status: FetchStatus.Found or FetchStatus.NotFound })
             {
-                return HasOutdatedHolderList(request, fetched) ? PrimaryAttempt<PeerReply>.Retry : fetched;
+                return HasOutdatedLocalOnlyList(request, fetched) ? PrimaryAttempt<PeerReply>.Retry : fetched;
             }
 
+            // Throttled means that this node had too many calls waiting, and did not call the primary at all.
             bool wasCalled = !ReferenceEquals(fetched, PeerFetcher.Throttled);
             if (wasCalled)
             {
@@ -399,8 +414,9 @@ internal sealed class ReadPath(
         }
     }
 
-    // A new primary may know other nodes with local-only entries, so an old "not found" does not count.
-    private bool HasOutdatedHolderList(FetchRequest request, PeerReply fetched) =>
+    // True if the reply is a "not found" whose list of nodes with local-only entries is too old. A new primary may know
+    // further such nodes by now, so the read must ask again.
+    private bool HasOutdatedLocalOnlyList(FetchRequest request, PeerReply fetched) =>
         request.IncludesLocalHolders
         && fetched.Reply.Entry is null
         && fetched.Age(context.Time) > context.Settings.LocalOnlyBound;
@@ -417,6 +433,7 @@ internal sealed class ReadPath(
         return fetched is { Reply.Status: FetchStatus.Found } ? fetched : null;
     }
 
+    // Fetches from one node. If the request is traced, the call gets a span of this name.
     private Task<PeerReply?> FetchAsync(string spanName, string node, FetchRequest request)
     {
         Activity? span = RequestTrace.Start(spanName, node);

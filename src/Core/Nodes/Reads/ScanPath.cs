@@ -34,6 +34,8 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
     /// <summary>Reads a page of the change feed. Stops trying when the caller cancels.</summary>
     public async Task<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken)
     {
+        // HistoryBound is the latest log position that the watcher has seen. If its epoch is above that of this node's
+        // view, the view is outdated, and the locator reads a newer one first.
         WatchReply? reply = await locator.CallPrimaryAsync<WatchReply>(
             view => WatchOnceAsync(view, query),
             minEpoch: query.Since.HistoryBound.Epoch,
@@ -62,6 +64,8 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
     public async Task<BackupStart> StartBackupAsync()
     {
         MasterView? view = await locator.FindViewAsync(writer: null);
+
+        // The in-sync set lists the primary first.
         IEnumerable<MasterId> secondaryFirst = view?.InSyncSet.Reverse() ?? [];
         foreach (MasterId master in secondaryFirst)
         {
@@ -91,6 +95,7 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
 
     private async Task<PrimaryAttempt<WatchReply>> WatchOnceAsync(MasterView view, ChangesQuery query)
     {
+        // The primary holds the call for up to MaxWait while there are no changes.
         TimeSpan timeout = ChangesQuery.MaxWait + context.Settings.ReplyTimeout;
         WatchReply? reply = await context.CallAsync(view.Primary.Name, peer => peer.WatchAsync(query), timeout);
         if (reply is null)

@@ -2,7 +2,10 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes.Reads;
 
-/// <summary>Lets concurrent strong reads share one verification and one task of the scheduler. Thread-safe.</summary>
+/// <summary>
+/// Verifies for strong reads that this node is still the primary. Concurrent reads share one verification, so the
+/// node's scheduler runs one task for all of them and not one for each. Thread-safe.
+/// </summary>
 internal sealed class SharedVerification(NodeContext context, RoleManager roleManager)
 {
     private const ConfigureAwaitOptions IgnoreFailure =
@@ -13,9 +16,9 @@ internal sealed class SharedVerification(NodeContext context, RoleManager roleMa
     private Task _runningVerification = Task.CompletedTask; // node scheduler only
 
     /// <summary>
-    /// Returns whether this node was still the primary at some moment after this call. Returns false instead of
-    /// throwing. The read then continues in <see cref="ReadPath"/>, and its caller learns there that the node has
-    /// ended.
+    /// Returns whether this node was still the primary at some moment after this call. If the verification throws, as
+    /// it does when the node ends, the result is false. The read then continues in <see cref="ReadPath"/>, which gives
+    /// its caller the error.
     /// </summary>
     public Task<bool> VerifyPrimaryAsync()
     {
@@ -37,9 +40,11 @@ internal sealed class SharedVerification(NodeContext context, RoleManager roleMa
 
     private async Task<bool> RunVerificationAsync(TaskCompletionSource<bool> result)
     {
+        // Waits for the previous verification. Until it ends, further callers join this one.
         await _runningVerification.ConfigureAwait(IgnoreFailure);
 
-        // This verification begins now, so it proves nothing for a caller that arrives later.
+        // This verification begins now, so it proves nothing for a caller that arrives later. Such a caller must create
+        // the next one.
         Volatile.Write(ref _nextVerification, null);
         Task<bool> verification = Task.FromResult(false);
         if (roleManager.Primary is { IsReady: true } primary)

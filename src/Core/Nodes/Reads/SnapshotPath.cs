@@ -7,7 +7,10 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes.Reads;
 
-/// <summary>Strong reads of many keys, which come from one state of the primary. Node scheduler only.</summary>
+/// <summary>
+/// Handles strong reads of many keys. Their entries are a <em>snapshot</em>: they all come from one state of the
+/// primary. A snapshot that exceeds one message is fetched from the primary in <em>parts</em>. Node scheduler only.
+/// </summary>
 internal sealed class SnapshotPath(
     NodeContext context,
     PrimaryLocator locator,
@@ -18,14 +21,14 @@ internal sealed class SnapshotPath(
 {
     private string Name => context.Settings.Name;
 
-    /// <summary>Reads all keys, and gathers all parts on this node.</summary>
+    /// <summary>Reads a snapshot for a client of this node, and fetches all its parts.</summary>
     public Task<MultiGetResult> ReadAsync(MultiGetRequest query) =>
         limiter.RunAsync(() => ReadAllPartsAsync(query), () => MultiGetResult.Failed(MultiGet.TooMany(Name)));
 
-    /// <summary>Reads all keys. The caller gathers the remaining parts.</summary>
+    /// <summary>Reads a snapshot for a gateway, and returns its first part. The gateway fetches the others.</summary>
     public async Task<SnapshotReply> BeginAsync(MultiGetRequest query)
     {
-        SnapshotReply? reply = await AskPrimaryAsync(query, snapshots.HandleAsync);
+        SnapshotReply? reply = await AskPrimaryAsync(query, readHere: snapshots.HandleAsync);
         return reply ?? SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name);
     }
 
@@ -33,7 +36,7 @@ internal sealed class SnapshotPath(
     {
         FreshnessTimestamp sentAt = FreshnessTimestamp.Now(context.Time);
         context.Instruments.ReadMissed(query.Keys.Length);
-        SnapshotReply? reply = await AskPrimaryAsync(query, snapshots.ReadAsync);
+        SnapshotReply? reply = await AskPrimaryAsync(query, readHere: snapshots.ReadAsync);
         IReadOnlyList<Entry?>? entries = null;
         if (reply is not null)
         {

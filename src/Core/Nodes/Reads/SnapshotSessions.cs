@@ -7,21 +7,26 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
-/// Reads many keys from one state of this primary. Parts beyond the first message are held until the caller has fetched
-/// them, or stops asking. Node scheduler only.
+/// Reads <em>snapshots</em>: the entries of many keys from one state of this primary. A snapshot is sent in
+/// <em>parts</em> of one message each. The parts after the first are held in memory until the caller has fetched them,
+/// or stops asking. Node scheduler only.
 /// </summary>
 internal sealed class SnapshotSessions(NodeContext context, RoleManager roleManager)
 {
     /// <summary>
-    /// Limits the snapshots that are read at once. Each has the values of one answer, or one larger value.
+    /// Limits the snapshots that are read at once. Each takes as much memory as the answer to one multi-get, or as one
+    /// value if that is larger.
     /// </summary>
     public const int MaxReading = 16;
 
-    /// <summary>Limits the reads that wait for a slot, each for at most one reply timeout.</summary>
+    /// <summary>
+    /// Limits the reads that wait because of <see cref="MaxReading"/>, each for at most one reply timeout.
+    /// </summary>
     public const int MaxWaiting = 1024;
 
     /// <summary>
-    /// Limits the snapshots whose remaining parts are held. Beyond this number, large reads are refused.
+    /// Limits the snapshots whose remaining parts are held. At this number, a read that needs more than one part is
+    /// refused.
     /// </summary>
     public const int MaxHeld = 16;
 
@@ -67,7 +72,10 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
         return snapshot with { Entries = first, ContinuationId = held.Id };
     }
 
-    /// <summary>Returns the part that begins at index <paramref name="from"/>; empty if it is no longer held.</summary>
+    /// <summary>
+    /// Returns the part that begins with the entry at index <paramref name="from"/>. The part is empty if the snapshot
+    /// is no longer held.
+    /// </summary>
     public SnapshotPart ReadRest(Guid id, int from)
     {
         if (!_held.TryGetValue(id, out HeldSnapshot? held) || from < 0 || from >= held.Entries.Length)
@@ -114,7 +122,8 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
         return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, context.Settings.Name, roleManager.Views.Newest);
     }
 
-    // Captures only the id. Otherwise the entries would stay in memory while this method waits.
+    // Takes the id and not the snapshot. Otherwise this method would keep the entries in memory while it waits, even
+    // after the last part was fetched.
     private async Task RemoveWhenIdleAsync(Guid id)
     {
         while (_held.ContainsKey(id))

@@ -8,12 +8,15 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
-/// Finds exact versions of keys on this node: in its store, its copies, its pending batches and its quarantined
-/// stores. Node scheduler only.
+/// Finds entries by key and exact version, for the repair of a damaged store. Searches this node's store, its copies,
+/// its pending batches and its quarantined stores. Node scheduler only.
 /// </summary>
 internal sealed class VersionReader(NodeContext context, LocalCache copies)
 {
-    /// <summary>Returns the versions in their order, as <see cref="IPeer.ReadVersionsAsync"/> describes it.</summary>
+    /// <summary>
+    /// Returns the wanted entries in their order; <see langword="null"/> for one that this node lacks. Stops early when
+    /// the entries fill one message, but returns at least one element.
+    /// </summary>
     public async Task<Entry?[]> ReadAsync(KeyVersion[] wanted)
     {
         var found = new List<Entry?>();
@@ -34,7 +37,8 @@ internal sealed class VersionReader(NodeContext context, LocalCache copies)
     }
 
     /// <summary>
-    /// Reads the change indexes of the quarantined stores, see <see cref="IQuarantine.ReadIndexAsync"/>.
+    /// Returns a page of the keys and versions that this node's quarantined stores list in their change indexes, after
+    /// the sequence <paramref name="after"/>. See <see cref="IQuarantine.ReadIndexAsync"/>.
     /// </summary>
     public async Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) =>
         await context.Quarantine.ReadIndexAsync(after);

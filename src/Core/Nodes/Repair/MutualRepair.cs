@@ -20,7 +20,9 @@ internal sealed class MutualRepair(
     VersionReader versions
 )
 {
-    private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan CheckPeriod = TimeSpan.FromSeconds(1);
+
+    // A repair begins only after no intact master was seen for this time. If one appears, this node syncs from it.
     private static readonly TimeSpan IntactMasterWait = TimeSpan.FromSeconds(5);
 
     // The pause after an error of this node's disk. It is long, because each attempt reads all of the store.
@@ -29,32 +31,34 @@ internal sealed class MutualRepair(
     /// <summary>Looks for a store to repair until the node stops.</summary>
     public async Task RunAsync()
     {
-        TimeSpan waited = TimeSpan.Zero;
+        TimeSpan waitedForIntactMaster = TimeSpan.Zero;
         while (true)
         {
-            await context.Delay(Period);
-            if (FindDamaged() is not { } damaged || await FindHelpersAsync(damaged) is not { } nodes)
+            await context.Delay(CheckPeriod);
+            if (FindStoreToRepair() is not { } damaged || await FindNodesToAskAsync(damaged) is not { } nodes)
             {
-                waited = TimeSpan.Zero;
+                waitedForIntactMaster = TimeSpan.Zero;
             }
-            else if (waited < IntactMasterWait)
+            else if (waitedForIntactMaster < IntactMasterWait)
             {
-                waited += Period;
+                waitedForIntactMaster += CheckPeriod;
             }
             else if (IsWorthAttempt(damaged, nodes))
             {
                 await RepairAsync(damaged, nodes);
-                waited = TimeSpan.Zero;
+                waitedForIntactMaster = TimeSpan.Zero;
             }
         }
     }
 
-    // A second attempt can find more only if it asks a node that the last attempt did not ask.
+    // damaged.Repair describes the last attempt, if there was one. Another attempt can find more only if it asks a node
+    // that the last attempt did not ask.
     private static bool IsWorthAttempt(QuarantinedStore damaged, string[] nodes) =>
         damaged.Repair is null || nodes.Except(damaged.Repair.Asked).Any();
 
-    private QuarantinedStore? FindDamaged() => context.Quarantine.All.LastOrDefault(NeedsRepair);
+    private QuarantinedStore? FindStoreToRepair() => context.Quarantine.All.LastOrDefault(NeedsRepair);
 
+    // True if the store is damaged, is not completely repaired yet, and is a member of the in-sync set.
     private bool NeedsRepair(QuarantinedStore store)
     {
         if (!store.HasDamagedData || store.Repair is { IsComplete: true })
@@ -62,7 +66,7 @@ internal sealed class MutualRepair(
             return false;
         }
 
-        // A lone node knows no view after its restart, because only the damaged store has it.
+        // The only node of a cluster knows no view after its restart, because only the damaged store has the view.
         if (views.Newest is not { } view)
         {
             return true;
@@ -77,8 +81,9 @@ internal sealed class MutualRepair(
         return view.InSyncSet.Any(master => master.StoreId == store.StoreId);
     }
 
-    // Returns the names of all nodes; null if one of them is an intact master, or does not answer.
-    private async Task<string[]?> FindHelpersAsync(QuarantinedStore damaged)
+    // Returns the names of all nodes, this one first. Returns null if no repair should begin: a node is an intact
+    // master, or does not answer and could be one.
+    private async Task<string[]?> FindNodesToAskAsync(QuarantinedStore damaged)
     {
         PingReply?[] replies = await context.PingOthersAsync();
         if (replies.Contains(null) || HasIntactMaster(damaged, replies))
@@ -90,11 +95,12 @@ internal sealed class MutualRepair(
         return [context.Self.Name, .. others];
     }
 
-    // An in-sync master is intact, unless its disk was rolled back: it then lacks writes that the damaged store had
-    // applied.
+    // An in-sync master counts as intact, unless its disk was reset to an older state, for instance from a disk
+    // snapshot. Its log then ends before the position that the damaged store had applied.
     private bool HasIntactMaster(QuarantinedStore damaged, PingReply?[] replies)
     {
-        // If the position of the damaged store cannot be read, only the registry can detect such a rollback.
+        // The registry has refused an in-sync store that lacks acknowledged writes. The comparison below would miss
+        // that if the applied position of the damaged store cannot be read.
         if (observer.Now.Refusal == WriteRefusal.StoreIsOlder)
         {
             return false;
@@ -110,24 +116,26 @@ internal sealed class MutualRepair(
     {
         context.Log.Repairing(damaged.Name, string.Join(", ", nodes));
         context.Events.Repairing();
-        using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.Stopping);
+        using var stopRepair = CancellationTokenSource.CreateLinkedTokenSource(context.Stopping);
         Task<(RepairAttempt Attempt, bool IsUsed)> repair = context.Quarantine.RepairAsync(
             damaged,
-            new RepairSource(context, versions, nodes, stop.Token),
-            stop.Token
+            new RepairSource(context, versions, nodes, stopRepair.Token),
+            stopRepair.Token
         );
-        while (await Task.WhenAny(repair, Task.Delay(Period, context.Time)) != repair)
+        while (await Task.WhenAny(repair, Task.Delay(CheckPeriod, context.Time)) != repair)
         {
             // An intact master may come back. Then this node syncs from it.
             if (HasIntactMaster(damaged, await context.PingOthersAsync()))
             {
-                stop.Cancel();
+                stopRepair.Cancel();
                 break;
             }
         }
 
         try
         {
+            // If the repaired store is to be used, it replaces the node's store at the next start. So the node must
+            // restart, and context.Fail causes that.
             (RepairAttempt attempt, bool needsRestart) = await repair;
             if (attempt.IsComplete)
             {

@@ -7,11 +7,11 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Repair;
 
 /// <summary>
-/// Asks this node and the others for the entries that a damaged store lacks. Create it on the node's scheduler. Then it
-/// is thread-safe.
+/// Asks this node and the others for the entries that a damaged store lacks. Create it on the node's scheduler: it
+/// remembers the current scheduler and runs all its work there, so any thread may call it.
 /// </summary>
-/// <param name="context">The node.</param>
-/// <param name="versions">Searches this node.</param>
+/// <param name="context">The node's services.</param>
+/// <param name="versions">Finds entries on this node.</param>
 /// <param name="nodes">The names of the nodes, this one included.</param>
 /// <param name="cancellationToken">Stops all calls.</param>
 internal sealed class RepairSource(
@@ -58,8 +58,9 @@ internal sealed class RepairSource(
         return AskAsync(node, peer => peer.ReadVersionsAsync(wanted));
     }
 
-    // Asks one node after the other for the versions that are still missing. A node may answer for only the first of
-    // them. The result then ends there too.
+    // Asks one node after the other for the versions that are still missing. If a node's reply is full, it covers only
+    // the first of the versions that were asked for. The result is then cut before the first version that the reply
+    // left out, because a null there would claim that no node has it.
     private async Task<IReadOnlyList<Entry?>> SearchAsync(IReadOnlyList<KeyVersion> wanted)
     {
         var found = new List<Entry?>(new Entry?[wanted.Count]);
@@ -88,7 +89,8 @@ internal sealed class RepairSource(
         return found;
     }
 
-    // Retries until the node answers or leaves. It may have to open a damaged store first, which can take long.
+    // Retries until the node answers or leaves the cluster. That node may have to open a damaged store first, which can
+    // take long.
     private async Task<T> AskAsync<T>(string node, Func<IPeer, Task<T>> call)
         where T : class
     {

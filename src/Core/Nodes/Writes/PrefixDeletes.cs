@@ -26,43 +26,47 @@ internal sealed class PrefixDeletes(
 {
     private string Name => context.Settings.Name;
 
-    // After this time the request ends if it has deleted anything. The client continues with another request.
-    private TimeSpan SoftTimeout => 2 * context.Settings.ReplyTimeout;
+    // If a request has deleted any keys, it ends after this time and reports that more keys remain. The client
+    // continues with another request. A request that has deleted nothing yet goes on until answerTimeout.
+    private TimeSpan TimeoutAfterProgress => 2 * context.Settings.ReplyTimeout;
 
     public async Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request)
     {
         long started = context.Time.GetTimestamp();
-        long deleted = 0;
-        string? after = null;
-        LogPosition? deletedThrough = null; // from the reply to the first page
-        LogPosition last = default; // from the reply to the latest page
+        long deletedCount = 0;
+        string? resumeAfterKey = null;
+
+        // In the pages so far, every entry with a version up to this position is deleted. Later pages report later
+        // positions, which do not hold for the earlier pages. So the position of the first page stays.
+        LogPosition? deletedThrough = null;
+        LogPosition lastDeletePosition = default; // the log position that includes all deletes so far
         while (true)
         {
             PrefixDeleteReply? reply = await DeletePageAsync();
-            if (reply is { Status: WriteOutcome.Busy } && deleted > 0 && deletedThrough is not null)
+            if (reply is { Status: WriteOutcome.Busy } && deletedCount > 0 && deletedThrough is not null)
             {
-                // The earlier pages are done and nothing of this one was started: report success, with more keys.
+                // The earlier pages are done, and the primary has refused this one. Report success, and that keys remain.
                 break;
             }
 
             if (reply is not { Status: WriteOutcome.Done })
             {
-                return Failed(reply, deleted);
+                return Failed(reply, deletedCount);
             }
 
-            deleted += reply.Deleted;
-            after = reply.Next;
+            deletedCount += reply.Deleted;
+            resumeAfterKey = reply.Next;
             deletedThrough ??= reply.DeletedThrough;
-            last = reply.Last;
-            TimeSpan timeout = deleted > 0 ? SoftTimeout : answerTimeout;
+            lastDeletePosition = reply.Last;
+            TimeSpan timeout = deletedCount > 0 ? TimeoutAfterProgress : answerTimeout;
             bool isTimeUp = context.Time.GetElapsedTime(started) >= timeout;
-            if (after is null || deleted >= request.Limit || isTimeUp)
+            if (resumeAfterKey is null || deletedCount >= request.Limit || isTimeUp)
             {
                 break;
             }
         }
 
-        return await FinishAsync(new DeletedKeys(request.Prefix, after, deletedThrough.Value), deleted, last);
+        return await DropCopiesAndReportDoneAsync(new DeletedKeys(request.Prefix, resumeAfterKey, deletedThrough.Value), deletedCount, lastDeletePosition);
 
         async Task<PrefixDeleteReply?> DeletePageAsync()
         {
@@ -70,7 +74,7 @@ internal sealed class PrefixDeletes(
             {
                 return await locator.CallPrimaryAsync<PrefixDeleteReply>(TryOnceAsync);
             }
-            catch (Exception e) when (deleted > 0 && e is (OperationCanceledException or StoreFailedException))
+            catch (Exception e) when (deletedCount > 0 && e is (OperationCanceledException or StoreFailedException))
             {
                 // This node is stopping. Report the keys that were deleted.
                 return null;
@@ -79,20 +83,20 @@ internal sealed class PrefixDeletes(
 
         async Task<PrimaryAttempt<PrefixDeleteReply>> TryOnceAsync(MasterView view)
         {
-            int limit = (int)Math.Min(request.Limit - deleted, PrimaryDeletes.MaxKeys);
-            var page = new PrefixDeleteRequest(view.Epoch, request.Prefix, after, limit);
+            int limit = (int)Math.Min(request.Limit - deletedCount, PrimaryDeletes.MaxKeys);
+            var page = new PrefixDeleteRequest(view.Epoch, request.Prefix, resumeAfterKey, limit);
             PrefixDeleteReply? reply = await SendAsync(view, page);
             if (reply is null)
             {
                 locator.OnPrimaryFailed(view, repliedView: null);
                 string reason = observer.Now.NoAnswerReason;
-                return new PrefixDeleteReply(WriteOutcome.Unknown, Deleted: 0, Next: after, View: null, reason);
+                return new PrefixDeleteReply(WriteOutcome.Unknown, Deleted: 0, Next: resumeAfterKey, View: null, reason);
             }
 
             if (reply.Status != WriteOutcome.Done)
             {
-                // Count the keys that the attempt deleted before it failed.
-                deleted += reply.Deleted;
+                // Count the keys that the attempt deleted before it failed. The loop above counts only completed pages.
+                deletedCount += reply.Deleted;
             }
 
             if (reply.Status == WriteOutcome.NotPrimary)
@@ -104,23 +108,24 @@ internal sealed class PrefixDeletes(
         }
     }
 
-    // A read on this node must not show the deleted keys again. Polling costs one call, which others share. Searching
-    // all copies for the prefix would block the scheduler.
-    private async Task<PrefixDeleteResult> FinishAsync(DeletedKeys deletedKeys, long deleted, LogPosition last)
+    // A read on this node must not show the deleted keys again. A poll of the primary drops their copies, and costs one
+    // call that other requests share. OnDeletedAsync searches all copies for the prefix only if the poll did not reach
+    // lastDeletePosition, because that search keeps the scheduler busy.
+    private async Task<PrefixDeleteResult> DropCopiesAndReportDoneAsync(DeletedKeys deletedKeys, long deletedCount, LogPosition lastDeletePosition)
     {
         await poller.RefreshAsync();
-        await roleManager.Copies.OnDeletedAsync(deletedKeys, last);
+        await roleManager.Copies.OnDeletedAsync(deletedKeys, lastDeletePosition);
         return new PrefixDeleteResult(
             WriteOutcome.Done,
-            deleted,
+            deletedCount,
             HasMore: deletedKeys.Through is not null,
             Name,
             DeletedRange: deletedKeys,
-            Last: last
+            Last: lastDeletePosition
         );
     }
 
-    private PrefixDeleteResult Failed(PrefixDeleteReply? reply, long deleted)
+    private PrefixDeleteResult Failed(PrefixDeleteReply? reply, long deletedCount)
     {
         WriteOutcome outcome = reply?.Status switch
         {
@@ -128,7 +133,7 @@ internal sealed class PrefixDeletes(
             WriteOutcome.Busy => WriteOutcome.Busy,
             _ => WriteOutcome.Unknown,
         };
-        if (deleted > 0)
+        if (deletedCount > 0)
         {
             // Unavailable and Busy would tell the client that nothing was done.
             outcome = WriteOutcome.Unknown;
@@ -137,16 +142,17 @@ internal sealed class PrefixDeletes(
         string reason = reply?.Detail ?? observer.Now.NoAnswerReason;
         return new PrefixDeleteResult(
             outcome,
-            deleted,
+            deletedCount,
             HasMore: true,
             Name,
-            $"{reason}; {deleted} keys were deleted before; try again"
+            $"{reason}; {deletedCount} keys were deleted before; try again"
         );
     }
 
     // Returns null if the outcome is unknown.
     private async Task<PrefixDeleteReply?> SendAsync(MasterView view, PrefixDeleteRequest request)
     {
+        // This node may know that it is the primary before it has taken that role. It would then refuse its own call.
         if (view.Primary == context.Self)
         {
             await roleManager.Views.AdoptAndWaitAsync(view);

@@ -4,13 +4,15 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Nodes.Writes;
 
 /// <summary>
-/// Limits the bytes of writes that are being forwarded to another node. They share a connection with the replication
-/// between the masters, which must not wait behind hundreds of megabytes. Long writes have their own limit, so that
-/// they do not delay short ones. Thread-safe.
+/// Limits the total size of the writes that are being forwarded to another node. They share a connection with the
+/// replication between the masters, which must not wait behind hundreds of megabytes. Long writes, those above
+/// <see cref="Write.LongWriteBytes"/>, have their own limit, so that they do not delay short ones. Thread-safe.
 /// </summary>
 /// <param name="timeout">The maximum wait of a write.</param>
 /// <param name="time">The clock.</param>
-/// <param name="options">See <see cref="ConcurrencyLimiter"/>.</param>
+/// <param name="options">
+/// The options of the tasks on which writes wait. They decide where a waiting write continues.
+/// </param>
 public sealed class WriteForwardingLimiter(
     TimeSpan timeout,
     TimeProvider time,
@@ -20,13 +22,13 @@ public sealed class WriteForwardingLimiter(
     /// <summary>The message for a rejected write.</summary>
     public const string RejectionMessage = "too many writes are in progress";
 
-    /// <summary>The maximum bytes of short writes in progress.</summary>
+    /// <summary>The maximum total size of the short writes in progress, in bytes.</summary>
     public const long MaxShortBytes = 4L << 20;
 
-    /// <summary>The maximum bytes of long writes in progress.</summary>
+    /// <summary>The maximum total size of the long writes in progress, in bytes.</summary>
     public const long MaxLongBytes = 16L << 20;
 
-    /// <summary>The maximum number of waiting writes, short and long ones each.</summary>
+    /// <summary>The maximum number of waiting short writes, and also of waiting long writes.</summary>
     public const int MaxWaiting = 4096;
 
     private readonly ConcurrencyLimiter _short = new(MaxShortBytes, MaxWaiting, timeout, time, options);

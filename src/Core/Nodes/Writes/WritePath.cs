@@ -38,18 +38,19 @@ internal sealed class WritePath(
     private string Name => context.Settings.Name;
 
     /// <summary>
-    /// Writes all of the transaction or nothing. Retries if nothing was done. After an unknown outcome it retries only
-    /// under an idempotency token, and only at another primary: that one knows whether the write was done.
+    /// Writes all of the transaction or nothing. Retries if an attempt was certainly not done. After an unknown outcome
+    /// it retries only if the transaction has an idempotency token, and only at a new primary. That primary finds the
+    /// idempotency record if the first attempt was done.
     /// </summary>
     /// <param name="transaction">The transaction.</param>
     /// <param name="clientGone">
-    /// Stops further attempts, and lets the primary drop the write. Otherwise the write could overwrite a later one of
-    /// that client.
+    /// Cancelled when the client no longer waits. It stops further attempts, and lets the primary drop the write.
+    /// Otherwise the write could overwrite a later one of that client.
     /// </param>
     public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken clientGone = default)
     {
         long sentAt = 0;
-        WriteReply? unknownReply = null; // the reply to an earlier attempt that may have been done
+        WriteReply? earlierUnknownReply = null; // the reply to an earlier attempt that may have been done
         WriteReply? lastReply;
         try
         {
@@ -59,16 +60,17 @@ internal sealed class WritePath(
                 cancellationToken: clientGone
             );
         }
-        catch (Exception e) when (unknownReply is not null && e is (OperationCanceledException or StoreFailedException))
+        catch (Exception e) when (earlierUnknownReply is not null && e is (OperationCanceledException or StoreFailedException))
         {
             lastReply = null; // this node is stopping or has failed
         }
 
-        // These refusals say nothing about an earlier attempt.
+        // These refusals say only that the last attempt was not done. If an earlier attempt may have been done, the
+        // outcome stays unknown.
         bool wasRefused = lastReply?.Status is WriteOutcome.Unavailable or WriteOutcome.Busy or WriteOutcome.Outdated;
         if (lastReply is null || wasRefused)
         {
-            lastReply = unknownReply ?? lastReply;
+            lastReply = earlierUnknownReply ?? lastReply;
         }
 
         if (lastReply is null)
@@ -76,13 +78,15 @@ internal sealed class WritePath(
             return new WriteResult(WriteOutcome.Unavailable, Version: default, Name, observer.Now.NoAnswerReason);
         }
 
-        return await OnReplyAsync(transaction, lastReply, sentAt);
+        return await UpdateOwnDataAndGetResultAsync(transaction, lastReply, sentAt);
 
         async Task<PrimaryAttempt<WriteReply>> TryOnceAsync(MasterView view)
         {
             if (observer.HasLost(view))
             {
-                // The members may still list the primary. The outcome of a write that is sent there would be unknown.
+                // No in-sync master answers, but the membership may still list the primary as live. A write that is
+                // sent there would end with an unknown outcome. If it is not sent, the client learns that nothing was
+                // done.
                 return PrimaryAttempt<WriteReply>.Retry;
             }
 
@@ -99,11 +103,13 @@ internal sealed class WritePath(
                 );
             }
 
+            // The new primary must be of the same history. Otherwise it may lack the idempotency record.
             bool hasNewPrimary = reply.View?.History == view.History && reply.View.Primary != view.Primary;
             if (reply.Status == WriteOutcome.Unknown && transaction.IdempotencyToken is not null && hasNewPrimary)
             {
-                // No primary accepts a token without a position, so such an attempt was certainly not done.
-                unknownReply = transaction.IdempotencyToken.Position is null ? null : reply;
+                // The token's position is a committed position from before the first attempt. Every primary refuses a
+                // token without one as outdated, so such an attempt was certainly not done.
+                earlierUnknownReply = transaction.IdempotencyToken.Position is null ? null : reply;
                 return PrimaryAttempt<WriteReply>.Failed(reply.View);
             }
 
@@ -116,7 +122,7 @@ internal sealed class WritePath(
     {
         if (view.Primary == context.Self)
         {
-            return await CallAsync(view, () => WriteHereAsync(view, request, clientGone), clientGone);
+            return await CallAsync(view, () => WriteAsPrimaryAsync(view, request, clientGone), clientGone);
         }
 
         int bytes = request.Transaction.SizeBytes;
@@ -127,7 +133,9 @@ internal sealed class WritePath(
 
         try
         {
-            // The primary may have been replaced during the wait. If it hangs, nothing would end this call early.
+            // The primary may have been replaced while this write waited for the limiter. Calls to a primary are
+            // cancelled at the moment of its replacement. A call that begins later would wait for its whole timeout if
+            // the former primary hangs.
             if (roleManager.Views.Newest?.Primary != view.Primary)
             {
                 return new WriteReply(WriteOutcome.NotPrimary, Version: default, roleManager.Views.Newest);
@@ -145,6 +153,7 @@ internal sealed class WritePath(
         }
     }
 
+    // Runs one attempt with a timeout. Returns null if the primary gave no reply, so that the outcome is unknown.
     private async Task<WriteReply?> CallAsync(
         MasterView view,
         Func<Task<WriteReply>> write,
@@ -179,7 +188,7 @@ internal sealed class WritePath(
         }
     }
 
-    private async Task<WriteReply> WriteHereAsync(MasterView view, WriteRequest request, CancellationToken clientGone)
+    private async Task<WriteReply> WriteAsPrimaryAsync(MasterView view, WriteRequest request, CancellationToken clientGone)
     {
         await roleManager.Views.AdoptAndWaitAsync(view);
         if (roleManager.Primary is { } primary)
@@ -191,13 +200,14 @@ internal sealed class WritePath(
     }
 
     // Updates this node's copies or store, because the client's next read here must see the write.
-    private async Task<WriteResult> OnReplyAsync(Transaction transaction, WriteReply reply, long sentAt)
+    private async Task<WriteResult> UpdateOwnDataAndGetResultAsync(Transaction transaction, WriteReply reply, long sentAt)
     {
         WriteResult result = ToResult(reply, Name);
         roleManager.Copies.OnWritten(transaction, result, context.Time.GetElapsedTime(sentAt));
         if (result.IsAcknowledged && roleManager.Role == NodeRole.Secondary)
         {
-            // The write is done, even if this node's store now fails or hangs. So the client waits only for a limited
+            // The secondary serves reads from its store, so it must apply the write before the client reads again. But
+            // the write is done, even if this node's store now fails or hangs. So the client waits only for a limited
             // time, and gets no error. The store reports its own failure to the node.
             Task applied = roleManager.Replication.OnAcknowledgedAsync(result.Version);
             await applied

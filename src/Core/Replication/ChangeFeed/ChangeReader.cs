@@ -11,9 +11,14 @@ namespace Diststore.Core.Replication.ChangeFeed;
 /// <param name="Through">The last scanned sequence.</param>
 /// <param name="IsComplete">Whether the scan reached the applied position.</param>
 /// <param name="Applied">The applied position when the scan began.</param>
-/// <param name="ReadAt">The newest position of which the scan has seen a change.</param>
+/// <param name="ReadAt">
+/// The newest position that has influenced the result. It is later than <paramref name="Applied"/> if a key was omitted
+/// because it changed again during the scan.
+/// </param>
 /// <param name="Epochs">The epochs of the log.</param>
-/// <param name="CompactedThrough">The compacted position, as far as the scan shows it.</param>
+/// <param name="CompactedThrough">
+/// The sequence up to which tombstones may be missing, including those that were purged during the scan.
+/// </param>
 internal sealed record ChangeScan(
     Entry[] Entries,
     EntryHead[]? Heads,
@@ -34,8 +39,9 @@ internal sealed record ChangeScan(
             return known.Value;
         }
 
-        // The epoch is unknown only in a watcher's first pass, over compacted changes. Too low an epoch is harmless
-        // there, because all following positions are higher.
+        // The log no longer knows the epoch of Through. That happens only while a new watcher reads old changes from
+        // the start of the feed. The newest epoch that the watcher has seen is used instead. It may be too low, which
+        // is harmless, because all positions that follow are higher.
         LogPosition last = from;
         if (Heads is { Length: > 0 })
         {
@@ -63,7 +69,10 @@ internal sealed class ChangeReader
     /// <summary>The maximum number of concurrent scans of the change index.</summary>
     public const int MaxScans = 2;
 
-    /// <summary>The maximum number of reads that wait for a slot. The same limit applies to scans.</summary>
+    /// <summary>
+    /// The maximum number of reads that wait because <see cref="MaxReads"/> others are running. As many scans may wait
+    /// because <see cref="MaxScans"/> others are running.
+    /// </summary>
     public const int MaxWaiting = 1024;
 
     /// <summary>The maximum number of rows in one scan of the change index.</summary>
@@ -73,34 +82,41 @@ internal sealed class ChangeReader
     public const int MaxFound = 256;
 
     private readonly NodeContext _context;
-    private readonly ConcurrencyLimiter _reads;
-    private readonly ConcurrencyLimiter _scans;
+    private readonly ConcurrencyLimiter _entryReadSlots;
+    private readonly ConcurrencyLimiter _indexScanSlots;
 
     // The reads in progress, by the sequence after which they start.
-    private readonly SingleFlight<long, ChangeScan?> _pages = new();
-    private readonly SingleFlight<long, IndexPageSearch?> _indexes = new();
-    private readonly SingleFlight<(long Since, ChangeFilter Filter), ChangeScan?> _matches = new();
+    private readonly SingleFlight<long, ChangeScan?> _unfilteredReads = new();
+    private readonly SingleFlight<long, IndexPageSearch?> _indexScans = new();
+    private readonly SingleFlight<(long Since, ChangeFilter Filter), ChangeScan?> _filteredReads = new();
 
     public ChangeReader(NodeContext context)
     {
-        // The caller has a time limit, and one scan may wait for two slots. These timeouts must fit into the limit.
+        // A filtered scan may wait twice: for a slot to scan the index, and then for one to read the entries. Both
+        // waits together must stay below ReplyTimeout, so that the calling node gets a reply before it gives up.
         _context = context;
-        _reads = new ConcurrencyLimiter(MaxReads, MaxWaiting, context.Settings.ReplyTimeout / 2, context.Time);
-        _scans = new ConcurrencyLimiter(MaxScans, MaxWaiting, context.Settings.ReplyTimeout / 4, context.Time);
+        TimeSpan replyTimeout = context.Settings.ReplyTimeout;
+        _entryReadSlots = new ConcurrencyLimiter(MaxReads, MaxWaiting, replyTimeout / 2, context.Time);
+        _indexScanSlots = new ConcurrencyLimiter(MaxScans, MaxWaiting, replyTimeout / 4, context.Time);
     }
 
     /// <summary>
-    /// Scans the changes after a sequence. Returns <see langword="null"/> if no slot became free in time. A running
-    /// scan also serves later callers, because newer changes come after its result.
+    /// Scans the changes after a sequence. Returns <see langword="null"/> if too many reads or scans are running, and
+    /// none ended in time. A caller may get the result of an equal scan that began before its call. It misses nothing:
+    /// changes since then lie after the end of that result, so its next scan finds them.
     /// </summary>
     public Task<ChangeScan?> ScanAsync(long since, ChangeFilter filter)
     {
         if (filter != default)
         {
-            return SearchAsync(since, filter);
+            return ScanFilteredAsync(since, filter);
         }
 
-        return _pages.JoinAsync(since, () => RunInSlotAsync(_reads, () => ReadPageAsync(since)), out _);
+        return _unfilteredReads.JoinAsync(
+            since,
+            () => RunInSlotAsync(_entryReadSlots, () => ReadPageAsync(since)),
+            out _
+        );
     }
 
     // Returns null if no slot became free in time.
@@ -123,11 +139,11 @@ internal sealed class ChangeReader
         );
     }
 
-    private async Task<ChangeScan?> SearchAsync(long since, ChangeFilter filter)
+    private async Task<ChangeScan?> ScanFilteredAsync(long since, ChangeFilter filter)
     {
-        IndexPageSearch? index = await _indexes.JoinAsync(
+        IndexPageSearch? index = await _indexScans.JoinAsync(
             since,
-            () => RunInSlotAsync(_scans, () => ReadIndexAsync(since)),
+            () => RunInSlotAsync(_indexScanSlots, () => ReadIndexAsync(since)),
             out _
         );
         if (index is null)
@@ -138,12 +154,12 @@ internal sealed class ChangeReader
         IReadOnlyList<IndexedChange> found = index.Find(filter);
         if (found.Count == 0)
         {
-            return CreateScan(index.Page, entries: [], heads: null, later: default, index.Page.Through);
+            return CreateScan(index.Page, entries: [], heads: null, later: default, through: index.Page.Through);
         }
 
-        return await _matches.JoinAsync(
+        return await _filteredReads.JoinAsync(
             (since, filter),
-            () => RunInSlotAsync(_reads, () => ReadFoundAsync(index.Page, found, filter)),
+            () => RunInSlotAsync(_entryReadSlots, () => ReadFoundAsync(index.Page, found, filter)),
             out _
         );
     }
@@ -178,8 +194,9 @@ internal sealed class ChangeReader
         return CreateScan(page, matches, heads: null, laterChanges, through);
     }
 
-    // The entries are read after the index, so they may be newer. Omit a key that has changed again: its change comes
-    // later. If an entry is missing, its tombstone was purged.
+    // Returns the entries that still have the version that the index showed. They are read after the index, so a key
+    // may have changed again. It is omitted, because a later page has its newer change. If an entry is missing
+    // altogether, the key was deleted and its tombstone was purged.
     private static (T[] Unchanged, LaterChanges Later) SelectUnchanged<T>(
         IReadOnlyList<IndexedChange> found,
         IReadOnlyList<T?> read,

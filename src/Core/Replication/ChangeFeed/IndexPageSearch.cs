@@ -5,36 +5,38 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Replication.ChangeFeed;
 
 /// <summary>
-/// Searches a page of the change index for watchers with different filters. The first search scans the page. Later ones
-/// share an order by key and use binary search. Not thread-safe.
+/// Searches a page of the change index, which lists changed keys in log order, for watchers with different filters. The
+/// first search for a key or prefix goes through all rows. The second sorts the rows by key, and from then on each uses
+/// binary search. Not thread-safe.
 /// </summary>
 internal sealed class IndexPageSearch(ChangeIndexPage page)
 {
     private bool _hasSearched;
-    private int[]? _byKey; // row numbers, in the order of their keys
+    private int[]? _rowsByKey; // row numbers, in the order of their keys
 
     public ChangeIndexPage Page => page;
 
     /// <summary>Returns the matching rows, in sequence order.</summary>
     public IReadOnlyList<IndexedChange> Find(ChangeFilter filter)
     {
+        // The filter has no key or prefix to search for.
         if (filter.Text is null)
         {
-            return Scan(filter);
+            return CheckAllRows(filter);
         }
 
         // Sorting pays off only if several watchers search this page.
         if (!_hasSearched)
         {
             _hasSearched = true;
-            return Scan(filter);
+            return CheckAllRows(filter);
         }
 
-        _byKey ??= SortByKey(page.Rows);
+        _rowsByKey ??= SortByKey(page.Rows);
         var found = new List<int>();
-        for (int i = FindFirst(_byKey, filter.Text); i < _byKey.Length; i++)
+        for (int i = FindFirst(_rowsByKey, filter.Text); i < _rowsByKey.Length; i++)
         {
-            int row = _byKey[i];
+            int row = _rowsByKey[i];
             if (!filter.Matches(page.Rows[row].Key))
             {
                 break;
@@ -47,9 +49,10 @@ internal sealed class IndexPageSearch(ChangeIndexPage page)
         return found.ConvertAll(row => page.Rows[row]);
     }
 
-    private IndexedChange[] Scan(ChangeFilter filter) => [.. page.Rows.Where(row => filter.Matches(row.Key))];
+    private IndexedChange[] CheckAllRows(ChangeFilter filter) => [.. page.Rows.Where(row => filter.Matches(row.Key))];
 
-    // Ordinal order keeps keys with a common prefix together, too.
+    // Returns the row numbers in the ordinal order of their keys. In that order, keys with a common prefix are
+    // adjacent.
     private static int[] SortByKey(ImmutableArray<IndexedChange> rows)
     {
         int[] order = [.. Enumerable.Range(0, rows.Length)];
@@ -57,15 +60,15 @@ internal sealed class IndexPageSearch(ChangeIndexPage page)
         return order;
     }
 
-    // Returns the index of the first key that is not less than the text.
-    private int FindFirst(int[] byKey, string text)
+    // Returns the first index in byKey whose row has a key that is not less than keyOrPrefix.
+    private int FindFirst(int[] byKey, string keyOrPrefix)
     {
         int low = 0;
         int high = byKey.Length;
         while (low < high)
         {
             int middle = (low + high) / 2;
-            if (string.CompareOrdinal(page.Rows[byKey[middle]].Key, text) < 0)
+            if (string.CompareOrdinal(page.Rows[byKey[middle]].Key, keyOrPrefix) < 0)
             {
                 low = middle + 1;
             }

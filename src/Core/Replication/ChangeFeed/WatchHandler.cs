@@ -14,13 +14,13 @@ namespace Diststore.Core.Replication.ChangeFeed;
 internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
 {
     /// <summary>
-    /// The pause after a scan that found nothing. All watchers that wait for it scan again together. Their cost
-    /// therefore depends on time, and not on the number of batches.
+    /// The pause after a scan that reached the end of the log without a match. All watchers share one pause, and then
+    /// scan again together. So the number of scans depends on time, and not on the number of batches.
     /// </summary>
     public static readonly TimeSpan ScanPause = TimeSpan.FromMilliseconds(50);
 
-    private readonly ChangeReader _reads = new(context);
-    private readonly AsyncCondition _change = new();
+    private readonly ChangeReader _reader = new(context);
+    private readonly AsyncCondition _appliedOrEnded = new();
     private Task _pause = Task.CompletedTask; // the current pause
 
     /// <summary>
@@ -35,15 +35,16 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         }
 
         // If the watcher has seen a higher epoch, this node may have been deposed.
-        LogPosition historyBound = query.Since.HistoryBound;
-        if (historyBound.Epoch > primary.View.Epoch && !await primary.IsStoredAsync())
+        LogPosition latestSeen = query.Since.HistoryBound;
+        if (latestSeen.Epoch > primary.View.Epoch && !await primary.IsStoredAsync())
         {
             return NotPrimary();
         }
 
-        if (historyBound.Epoch > primary.View.Epoch)
+        if (latestSeen.Epoch > primary.View.Epoch)
         {
-            // No primary had that epoch. The token belongs to a lost history or to another cluster.
+            // The registry still stores this node's view, so no primary of this cluster had that epoch. The resume
+            // token belongs to a lost history or to another cluster.
             return Gone;
         }
 
@@ -65,6 +66,9 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
             }
 
             token = page.TokenAt(page.Through);
+
+            // The scan has reached the end of the log. Otherwise more changes are waiting, and the next scan starts at
+            // once.
             if (token.Position.Sequence >= page.ReadAt.Sequence)
             {
                 await PauseAsync();
@@ -75,11 +79,13 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
     }
 
     /// <summary>Waits until more is applied or the role ends. Returns false after the timeout.</summary>
-    public Task<bool> WaitForChangeAsync(TimeSpan wait) => _change.WaitAsync(wait, context.Time, context.Stopping);
+    public Task<bool> WaitForChangeAsync(TimeSpan wait) =>
+        _appliedOrEnded.WaitAsync(wait, context.Time, context.Stopping);
 
     /// <summary>Wakes all waiting requests, because more is applied or the role has ended.</summary>
-    public void Wake() => _change.NotifyAll();
+    public void Wake() => _appliedOrEnded.NotifyAll();
 
+    // The reply to a watcher that cannot resume from its token, and has to start again.
     private static WatchReply Gone => new(Page: null, IsGone: true, View: null);
 
     private async Task<WatchReply> ScanAsync(ResumeToken since, ChangeFilter filter, Func<TimeSpan> getRemaining)
@@ -110,7 +116,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         }
 
         // The role may end during the scan, and another history may begin.
-        ChangeScan? scan = await _reads.ScanAsync(since.Position.Sequence, filter);
+        ChangeScan? scan = await _reader.ScanAsync(since.Position.Sequence, filter);
         if (primary.HasEnded)
         {
             return NotPrimary();
@@ -121,13 +127,18 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
             return new WatchReply(Page: null, IsGone: false, View: null, IsBusy: true);
         }
 
+        // Checked again, because tombstones that the watcher needs may have been purged during the scan.
         bool mayMissTombstones = !since.IsStart && since.CompactionBound.Sequence < scan.CompactedThrough;
         return mayMissTombstones ? Gone : Page(ResultOf(scan, since));
     }
 
-    // True if the watcher cannot resume from its token.
+    // True if the watcher cannot resume from its token: it has seen a position that is not in this log, or tombstones
+    // that it needs were purged. HistoryBound is the latest position that it has seen. It needs all tombstones after
+    // CompactionBound.
     private bool IsGone(ResumeToken since, StoreState state)
     {
+        // This log has another epoch at the sequence of the watcher's position. If that position is also the
+        // HistoryBound, the checks further down cover it.
         bool isOfAnotherLog =
             since.Position != since.HistoryBound
             && state.Epochs.PositionAt(since.Position.Sequence) is { } position

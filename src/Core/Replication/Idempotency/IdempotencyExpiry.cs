@@ -3,7 +3,10 @@ using Diststore.Core.Replication.Primary;
 
 namespace Diststore.Core.Replication.Idempotency;
 
-/// <summary>Expires idempotency records at the primary. Node scheduler only.</summary>
+/// <summary>
+/// Expires both kinds of idempotency records at the primary: the normal ones, and the short-lived ones, which have a
+/// shorter retention time. Node scheduler only.
+/// </summary>
 internal sealed class IdempotencyExpiry(NodeContext context, PrimaryRole primary)
 {
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
@@ -29,7 +32,8 @@ internal sealed class IdempotencyExpiry(NodeContext context, PrimaryRole primary
     }
 
     /// <summary>
-    /// Takes a checkpoint of the applied position, and expires the records that are older than their retention time.
+    /// Notes the applied position with the current time, so that the records up to it can be expired later. Then
+    /// expires the records that are older than their retention time.
     /// </summary>
     public async Task ExpireAsync()
     {

@@ -8,27 +8,33 @@ using Diststore.Core.Replication.Primary;
 namespace Diststore.Core.Replication.Idempotency;
 
 /// <summary>
-/// Expires one range of idempotency records at the primary. It writes an internal row with the sequence up to which
-/// records are expired; each master then purges them by itself. A record's age counts from when this primary first saw
-/// it applied, on the monotonic clock. Therefore no clock change expires records too early, and a new primary keeps
-/// them for longer. Node scheduler only.
+/// Expires one kind of idempotency records at the primary: the short-lived ones, or the others. It writes an internal
+/// row with the sequence up to which records are expired; each master then purges them by itself. A record's age counts
+/// from when this primary first saw it applied, on the monotonic clock. Therefore no clock change expires records too
+/// early, and after a failover they are kept for longer. Node scheduler only.
 /// </summary>
 /// <param name="context">The node's services.</param>
 /// <param name="primary">The role, which writes the internal row.</param>
-/// <param name="isShort">Whether this is the range of short-lived records.</param>
+/// <param name="isShort">True for the short-lived records, false for the others.</param>
 internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole primary, bool isShort)
 {
-    // The maximum number of checkpoints in one retention time. A record expires at most one interval late, never early.
+    // The maximum number of checkpoints (see _checkpoints) in one retention time. A record expires with the first
+    // checkpoint after it. So it expires late by at most the time between two checkpoints, and never early.
     private const int MaxCheckpoints = 1000;
 
     // Each checkpoint says that the log was applied through a sequence at a time. The oldest comes first.
     private readonly Queue<(long Sequence, long Timestamp)> _checkpoints = new();
 
-    // These writes are not counted as users' writes.
+    // Records nothing, so that the writes of the internal row do not appear in the metrics of users' writes.
     private readonly NodeInstruments _noMetrics = new(context.Settings.Name, meters: null);
     private long? _lastCheckpointAt;
-    private bool _hasNewRecords = true; // since the last checkpoint; true at first, for the records of a former primary
-    private long _expiredThrough; // the internal row may still have a lower sequence
+
+    // True if a record was applied since the last checkpoint. It starts as true, because the store may hold records of
+    // a former primary.
+    private bool _hasNewRecords = true;
+
+    // The sequence through which records are due to expire. The internal row has a lower one until it is written.
+    private long _expiredThrough;
 
     private TimeSpan Retention =>
         isShort ? context.Settings.ShortIdempotencyRetention : context.Settings.IdempotencyRetention;
@@ -51,18 +57,19 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
     public async Task ExpireAsync()
     {
         TakeCheckpointIfDue();
-        long through = 0;
+        long dueThrough = 0;
         while (
             _checkpoints.TryPeek(out (long Sequence, long Timestamp) oldest)
             && context.Time.GetElapsedTime(oldest.Timestamp) >= Retention
         )
         {
-            through = _checkpoints.Dequeue().Sequence;
+            dueThrough = _checkpoints.Dequeue().Sequence;
         }
 
-        // If the primary cannot write now, a later call writes the row.
+        // If the store has no records, there is nothing to expire, and 0 prevents a needless write. If the primary
+        // cannot write now, _expiredThrough keeps the sequence, and a later call writes the row.
         IdempotencyRange records = Records;
-        _expiredThrough = records.Count == 0 ? 0 : Math.Max(_expiredThrough, through);
+        _expiredThrough = records.Count == 0 ? 0 : Math.Max(_expiredThrough, dueThrough);
         if (_expiredThrough > records.ExpiredThrough && primary.CanAcknowledgeWrites)
         {
             await WriteExpiredThroughAsync(_expiredThrough);

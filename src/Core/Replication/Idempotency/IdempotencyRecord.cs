@@ -6,45 +6,47 @@ using Diststore.Core.Replication.Primary;
 namespace Diststore.Core.Replication.Idempotency;
 
 /// <summary>
-/// Encodes the stored outcome of a request with an <c>Idempotency-Key</c>: a fingerprint of the request, and its
-/// response. The record is the value of an internal row. Its first byte is the version of the disk format. Short-lived
-/// records have only half of the fingerprint.
+/// Encodes the stored outcome of a request with an <c>Idempotency-Key</c>: a fingerprint (hash) of the request, and its
+/// response. The record is the value of an internal row. Its first byte names one of three formats: the normal one,
+/// that of a short-lived record, which keeps only half of the fingerprint, or that of a run of Redis commands.
 /// </summary>
 internal static class IdempotencyRecord
 {
-    private const byte FormatVersion = 1;
-    private const byte ShortFormatVersion = 2;
-    private const byte RunFormatVersion = 3;
+    private const byte NormalFormat = 1;
+    private const byte ShortLivedFormat = 2;
+    private const byte RunFormat = 3;
     private const int MaxRepliesBytes = 4 << 10;
     private const int FingerprintBytes = 32;
     private const int PositionBytes = 16;
 
-    // The format version, the status, the version and the number of results. The fingerprint is not counted.
-    private const int HeaderBytes = sizeof(byte) + sizeof(byte) + PositionBytes + sizeof(short);
+    // The size of the fields that a request's record always has, apart from the fingerprint: the format, the status of
+    // the request, the log position that it wrote, and the number of operation results.
+    private const int FixedFieldsBytes = sizeof(byte) + sizeof(byte) + PositionBytes + sizeof(short);
 
-    // The outcome, the version, a flag for the number, and the number.
+    // The size of one operation's result: its outcome, the log position that it wrote, a byte that is 1 if it was an
+    // addition, and the sum of that addition (otherwise 0).
     private const int ResultBytes = sizeof(byte) + PositionBytes + sizeof(byte) + sizeof(long);
 
-    // Stored as the number of results if they are null.
-    private const int NoResults = -1;
+    // Stored in place of the number of operation results if WriteEvaluation.Results is null.
+    private const int NullResultsCount = -1;
 
     /// <summary>Encodes the record of a request. The indexes of failed conditions come last, one byte each.</summary>
     public static byte[] Of(WriteEvaluation evaluation, byte[] fingerprint, bool isShort)
     {
         OperationResult[] results = evaluation.Results ?? [];
         int[] failed = evaluation.Failed ?? [];
-        byte version = isShort ? ShortFormatVersion : FormatVersion;
-        ReadOnlySpan<byte> storedFingerprint = fingerprint.AsSpan(0, FingerprintBytesOf(version));
+        byte format = isShort ? ShortLivedFormat : NormalFormat;
+        ReadOnlySpan<byte> storedFingerprint = fingerprint.AsSpan(0, FingerprintBytesOf(format));
         byte[] record = new byte[
-            HeaderBytes + storedFingerprint.Length + (results.Length * ResultBytes) + failed.Length
+            FixedFieldsBytes + storedFingerprint.Length + (results.Length * ResultBytes) + failed.Length
         ];
         Span<byte> rest = record;
-        Put(ref rest, version);
+        Put(ref rest, format);
         storedFingerprint.CopyTo(rest);
         rest = rest[storedFingerprint.Length..];
         Put(ref rest, (byte)evaluation.Status);
         Put(ref rest, evaluation.Version);
-        int resultCount = evaluation.Results is null ? NoResults : results.Length;
+        int resultCount = evaluation.Results is null ? NullResultsCount : results.Length;
         BinaryPrimitives.WriteInt16LittleEndian(rest, (short)resultCount);
         rest = rest[sizeof(short)..];
         foreach (OperationResult result in results)
@@ -64,11 +66,14 @@ internal static class IdempotencyRecord
         return record;
     }
 
-    /// <summary>Returns the stored outcome, if the key was used for the same request.</summary>
+    /// <summary>
+    /// Decodes the outcome in a request's record. Returns <see cref="WriteOutcome.IdempotencyKeyReused"/> instead if
+    /// the fingerprint differs, because the idempotency key was then used for another request.
+    /// </summary>
     public static WriteEvaluation Replay(byte[] record, byte[] fingerprint)
     {
         int fingerprintBytes = record.Length > 0 ? FingerprintBytesOf(record[0]) : 0;
-        if (fingerprintBytes == 0 || record.Length < HeaderBytes + fingerprintBytes)
+        if (fingerprintBytes == 0 || record.Length < FixedFieldsBytes + fingerprintBytes)
         {
             return new WriteEvaluation(
                 WriteOutcome.Unavailable,
@@ -87,7 +92,7 @@ internal static class IdempotencyRecord
         LogPosition version = TakePosition(ref rest);
         int count = BinaryPrimitives.ReadInt16LittleEndian(rest);
         rest = rest[sizeof(short)..];
-        OperationResult[]? results = count < 0 ? null : new OperationResult[count];
+        OperationResult[]? results = count < 0 ? null : new OperationResult[count]; // see NullResultsCount
         for (int i = 0; i < count; i++)
         {
             var outcome = (WriteOutcome)Take(ref rest);
@@ -104,21 +109,22 @@ internal static class IdempotencyRecord
             return replay;
         }
 
+        // The remaining bytes are the indexes of the failed conditions.
         int[] failed = Array.ConvertAll(rest.ToArray(), static index => (int)index);
         return replay with { Failed = failed, Detail = "the primary has refused an earlier attempt of this request" };
     }
 
     /// <summary>
-    /// Encodes the record of a run of commands: the number of replies, then the length and bytes of each. The replies
-    /// are omitted if they exceed 4 KiB together, or if <paramref name="keepsReplies"/> is false. The token of a run is
-    /// random, so the record needs no fingerprint.
+    /// Encodes the record of a run of commands: the number of replies, then the length and content of each. The replies
+    /// are omitted if they exceed 4 KiB together, or if <paramref name="keepsReplies"/> is false. The record needs no
+    /// fingerprint: the idempotency key of a run is random, so no other request uses it.
     /// </summary>
     public static byte[] OfRun(byte[]?[] replies, bool keepsReplies)
     {
         long bytes = replies.Sum(static reply => sizeof(ushort) + (long)reply!.Length);
         keepsReplies &= bytes <= MaxRepliesBytes;
         byte[] record = new byte[1 + sizeof(int) + (keepsReplies ? bytes : 0)];
-        record[0] = RunFormatVersion;
+        record[0] = RunFormat;
         BinaryPrimitives.WriteInt32LittleEndian(record.AsSpan(1), replies.Length);
         if (!keepsReplies)
         {
@@ -142,7 +148,7 @@ internal static class IdempotencyRecord
     /// </summary>
     public static byte[]?[]? RepliesOf(byte[] record)
     {
-        if (record.Length == 0 || record[0] != RunFormatVersion)
+        if (record.Length == 0 || record[0] != RunFormat)
         {
             return null;
         }
@@ -159,12 +165,12 @@ internal static class IdempotencyRecord
         return replies;
     }
 
-    // Returns 0 for an unknown version.
-    private static int FingerprintBytesOf(byte version) =>
-        version switch
+    // Returns how many bytes of the fingerprint a record of that format stores; 0 for any other format.
+    private static int FingerprintBytesOf(byte format) =>
+        format switch
         {
-            FormatVersion => FingerprintBytes,
-            ShortFormatVersion => FingerprintBytes / 2,
+            NormalFormat => FingerprintBytes,
+            ShortLivedFormat => FingerprintBytes / 2,
             _ => 0,
         };
 
@@ -177,7 +183,7 @@ internal static class IdempotencyRecord
     private static void Put(ref Span<byte> rest, LogPosition position)
     {
         BinaryPrimitives.WriteInt64LittleEndian(rest, position.Epoch);
-        BinaryPrimitives.WriteInt64LittleEndian(rest[8..], position.Sequence);
+        BinaryPrimitives.WriteInt64LittleEndian(rest[sizeof(long)..], position.Sequence);
         rest = rest[PositionBytes..];
     }
 
@@ -192,7 +198,7 @@ internal static class IdempotencyRecord
     {
         var position = new LogPosition(
             BinaryPrimitives.ReadInt64LittleEndian(rest),
-            BinaryPrimitives.ReadInt64LittleEndian(rest[8..])
+            BinaryPrimitives.ReadInt64LittleEndian(rest[sizeof(long)..])
         );
         rest = rest[PositionBytes..];
         return position;

@@ -10,46 +10,49 @@ namespace Diststore.Core.Replication.Primary;
 /// <summary>Builds a batch: evaluates requests in order and assigns versions to their entries. Does no I/O.</summary>
 /// <remarks>Each request sees the entries of those before it. It writes all of its entries or none.</remarks>
 /// <param name="states">The state of the keys. The builder updates it.</param>
-/// <param name="before">The end of the log.</param>
+/// <param name="logEnd">The last position of the log before this batch.</param>
 /// <param name="epoch">The epoch of the new entries.</param>
 /// <param name="now">The primary's clock.</param>
-/// <param name="limits">The limits that are reached.</param>
-/// <param name="evaluator">Evaluates commands.</param>
+/// <param name="limits">
+/// Says which limits of the store are reached, and how far idempotency records have expired.
+/// </param>
+/// <param name="evaluator">Evaluates Redis commands. Without it, runs of commands are refused.</param>
 internal sealed class BatchBuilder(
     Dictionary<string, KeyState> states,
-    LogPosition before,
+    LogPosition logEnd,
     long epoch,
     DateTimeOffset now,
     WriteLimits limits,
     ICommandEvaluator? evaluator = null
 )
 {
-    private const string NumberType = "text/plain";
+    private const string NumberContentType = "text/plain";
 
     private readonly ImmutableArray<Entry>.Builder _entries = ImmutableArray.CreateBuilder<Entry>();
 
-    private long _commandBytes; // of loaded values, new entries and replies
+    // The total size of what the commands of this batch have used so far: loaded values, new entries and replies.
+    private long _commandBytes;
 
     /// <summary>
     /// True if commands have filled the batch. The size of their results is not known before they are evaluated.
     /// </summary>
     public bool IsFull => _commandBytes >= Command.MaxBytes;
 
-    /// <summary>The history of the log.</summary>
+    /// <summary>The id of the history to which the batch belongs.</summary>
     public Guid History { get; init; }
 
-    private LogPosition Last => _entries.Count > 0 ? _entries[^1].Version : before;
+    private LogPosition LastPosition => _entries.Count > 0 ? _entries[^1].Version : logEnd;
 
     /// <summary>Returns the batch, or <see langword="null"/> if no request wrote anything.</summary>
-    public Batch? ToBatch() => _entries.Count == 0 ? null : new Batch(before, _entries.DrainToImmutable(), now);
+    public Batch? ToBatch() => _entries.Count == 0 ? null : new Batch(logEnd, _entries.DrainToImmutable(), now);
 
     /// <summary>Evaluates a request and adds its entries to the batch.</summary>
     public WriteEvaluation Evaluate(WaitingWrite waiting)
     {
         Transaction request = waiting.Transaction;
-        if (waiting.Expired is { } version)
+        if (waiting.Expired is { } expiredVersion)
         {
-            return Expire(request.Operations[0].Key, version);
+            return Expire(request.Operations[0].Key, expiredVersion);
         }
 
         if (request.IdempotencyToken is { } token)
@@ -81,7 +84,8 @@ internal sealed class BatchBuilder(
 
         if (evaluator is null)
         {
-            // A run carries one condition that never holds, for nodes that cannot evaluate commands.
+            // Besides its commands, each run carries one condition that never holds. So a node that cannot evaluate
+            // commands refuses the run by reporting that this condition, at index 0, has failed.
             return new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: [0]);
         }
 
@@ -122,7 +126,10 @@ internal sealed class BatchBuilder(
         return evaluation with { IsReplay = true };
     }
 
-    // A paused process can deliver a request after its record has expired. The request must not be done twice then.
+    // True if an earlier attempt may have left an idempotency record that has expired since. A paused process can
+    // deliver an attempt that late, and the request must not be done twice. The token has a committed position from
+    // before the first attempt, so any record lies after it. The record cannot have expired if that position is of this
+    // history and expiry has not passed it.
     private bool MayHaveLostRecord(IdempotencyToken token) =>
         token.Position is not { } position
         || position.History != History
@@ -131,23 +138,24 @@ internal sealed class BatchBuilder(
     private WriteEvaluation WriteOrRefuse(Transaction request, string? recordKey)
     {
         WriteEvaluation? evaluation = FindRefusal(request);
-        evaluation ??= Write(request);
+        evaluation ??= PerformOperations(request);
 
-        // A repeated request gets a record even if it changes nothing. Otherwise its first attempt could arrive later,
-        // and succeed.
+        // A repeated request gets an idempotency record even if it changes nothing. Otherwise its delayed first attempt
+        // could still arrive and succeed, after the client was told that nothing had changed.
         bool needsRecord = evaluation.Wrote || request.IsRepeat;
         if (request.IdempotencyToken is not { } token || !needsRecord)
         {
             return evaluation;
         }
 
-        // FindRefusal has checked this limit, unless it refused the request for another reason first.
+        // The record needs room. FindRefusal checks that last, so it has not checked it if it refused the request for
+        // another reason.
         if (RefusalIfRecordsAreFull(request) is { } refusal)
         {
             return refusal;
         }
 
-        Add(recordKey!, IdempotencyRecord.Of(evaluation, token.Fingerprint, token.IsShortLived));
+        AddEntry(recordKey!, IdempotencyRecord.Of(evaluation, token.Fingerprint, token.IsShortLived));
         return evaluation with { Wrote = true };
     }
 
@@ -155,35 +163,39 @@ internal sealed class BatchBuilder(
     // has changed.
     private WriteEvaluation RunCommands(Transaction request, string? recordKey)
     {
-        var keys = new KeySpace(states, now, request.MaxBytes, limits.IsNearlyFull);
+        var keySpace = new KeySpace(states, now, request.MaxBytes, limits.IsNearlyFull);
         var replies = new List<byte[]?>(request.Commands!.Length);
         foreach (Command command in request.Commands)
         {
             bool isFirst = replies.Count == 0;
-            bool isBatchFull = _commandBytes + keys.UsedBytes >= Command.MaxBytes;
-            if (!isFirst && (isBatchFull || !keys.HasValuesFor(command)))
+            bool isBatchFull = _commandBytes + keySpace.UsedBytes >= Command.MaxBytes;
+            if (!isFirst && (isBatchFull || !keySpace.HasValuesFor(command)))
             {
                 break;
             }
 
-            keys.BeginCommand();
-            byte[] reply = evaluator!.Evaluate(command, keys);
+            keySpace.BeginCommand();
+            byte[] reply = evaluator!.Evaluate(command, keySpace);
             replies.Add(reply);
             _commandBytes += reply.Length;
         }
 
-        _commandBytes += keys.UsedBytes;
-        foreach ((string key, KeyState state) in keys.Changes)
+        _commandBytes += keySpace.UsedBytes;
+        foreach ((string key, KeyState state) in keySpace.Changes)
         {
-            Add(key, state.Value, state.Head!.ContentType, state.Head.ExpiresAt);
+            AddEntry(key, state.Value, state.Head!.ContentType, state.Head.ExpiresAt);
         }
 
-        bool wrote = keys.Changes.Count > 0 || request.IsRepeat;
+        // A repeated run writes an idempotency record even if it changes no key, so that its delayed first attempt
+        // cannot still be executed.
+        bool wrote = keySpace.Changes.Count > 0 || request.IsRepeat;
         WriteEvaluation evaluation = OutcomeOfRun(request.Commands, [.. replies], wrote);
         if (wrote && recordKey is not null)
         {
+            // Once the records fill half of their limit, new ones omit the replies to save room. Such a record still
+            // prevents a second execution.
             bool keepsReplies = !limits.ShortIdempotency.IsHalfFull;
-            Add(recordKey, IdempotencyRecord.OfRun(evaluation.Run!.Replies, keepsReplies));
+            AddEntry(recordKey, IdempotencyRecord.OfRun(evaluation.Run!.Replies, keepsReplies));
         }
 
         return evaluation;
@@ -196,9 +208,10 @@ internal sealed class BatchBuilder(
         [
             .. keys.Select(key => new KeyVersion(key, states[key].Head?.Version ?? LogPosition.Zero)),
         ];
-        return new WriteEvaluation(WriteOutcome.Done, Last, wrote, Run: new RunResult(replies, versions));
+        return new WriteEvaluation(WriteOutcome.Done, LastPosition, wrote, Run: new RunResult(replies, versions));
     }
 
+    // Replaces an expired entry by a tombstone, unless the key was written again since that version was found expired.
     private WriteEvaluation Expire(string key, LogPosition version)
     {
         if (states[key].Head is { } head && head.Version == version && head.HasExpired(now))
@@ -222,8 +235,10 @@ internal sealed class BatchBuilder(
         for (int i = 0; i < request.Operations.Length; i++)
         {
             Write operation = request.Operations[i];
-            if (GetProblem(operation) is { } problem)
+            if (FindWhyImpossible(operation) is { } problem)
             {
+                // Only two operations can be impossible: an addition, which is a conflict, and a touch of a missing
+                // key.
                 if (request.IsSingleKey)
                 {
                     WriteOutcome outcome =
@@ -267,8 +282,8 @@ internal sealed class BatchBuilder(
             ? new WriteEvaluation(WriteOutcome.Busy, Detail: RefusalText.IdempotencyFull)
             : null;
 
-    // Returns the indexes of the request's conditions that fail, or null if all hold. The condition of an operation
-    // has no index, so the result is empty if only such a condition fails.
+    // Returns null if all conditions hold. Otherwise returns the indexes in request.Conditions of those that fail. An
+    // operation can have a condition of its own, which has no such index. If only that fails, the result is empty.
     private int[]? FailedConditions(Transaction request)
     {
         List<int>? failed = null;
@@ -285,7 +300,7 @@ internal sealed class BatchBuilder(
         {
             if (operation.Condition is { } condition && !Holds(operation.Key, condition))
             {
-                failed ??= [];
+                failed ??= []; // an empty list still means failure
             }
         }
 
@@ -306,7 +321,7 @@ internal sealed class BatchBuilder(
     private bool Holds(string key, Condition condition) => condition.Holds(states[key].Live?.Version);
 
     // Returns why an operation is impossible, as a text for the caller, or null.
-    private string? GetProblem(Write operation) =>
+    private string? FindWhyImpossible(Write operation) =>
         operation.Kind switch
         {
             WriteKind.Touch when states[operation.Key].Live is null => "there is no such key",
@@ -314,28 +329,28 @@ internal sealed class BatchBuilder(
             _ => null,
         };
 
-    private WriteEvaluation Write(Transaction request)
+    private WriteEvaluation PerformOperations(Transaction request)
     {
-        int first = _entries.Count;
+        int entriesBefore = _entries.Count;
         var results = new OperationResult[request.Operations.Length];
         for (int i = 0; i < results.Length; i++)
         {
-            results[i] = Apply(request.Operations[i]);
+            results[i] = PerformOperation(request.Operations[i]);
         }
 
-        bool wrote = _entries.Count > first;
+        bool wrote = _entries.Count > entriesBefore;
         if (!request.IsSingleKey)
         {
-            return new WriteEvaluation(WriteOutcome.Done, Last, wrote, results);
+            return new WriteEvaluation(WriteOutcome.Done, LastPosition, wrote, results);
         }
 
         // Outcome and version describe a single write completely, unless it returns a number.
         OperationResult result = results[0];
-        LogPosition version = wrote ? Last : default;
+        LogPosition version = wrote ? LastPosition : default;
         return new WriteEvaluation(result.Outcome, version, wrote, Results: result.Number is null ? null : results);
     }
 
-    private OperationResult Apply(Write operation)
+    private OperationResult PerformOperation(Write operation)
     {
         KeyState state = states[operation.Key];
         EntryHead? live = state.Live;
@@ -344,16 +359,17 @@ internal sealed class BatchBuilder(
         switch (operation.Kind)
         {
             case WriteKind.Touch:
-                version = Add(operation.Key, state.Value, live!.ContentType, operation.ExpiryFrom(now));
+                version = AddEntry(operation.Key, state.Value, live!.ContentType, operation.ExpiryFrom(now));
                 return new OperationResult(outcome, version);
             case WriteKind.Add:
-                _ = IntegerValue.TryAdd(state, operation.Increment, out long number); // GetProblem has checked it
-                string? contentType = live is null ? NumberType : live.ContentType;
+                // The addition cannot fail here, because FindWhyImpossible has tried it.
+                _ = IntegerValue.TryAdd(state, operation.Increment, out long number);
+                string? contentType = live is null ? NumberContentType : live.ContentType;
                 DateTimeOffset? expiresAt = live is null ? operation.ExpiryFrom(now) : live.ExpiresAt;
-                version = Add(operation.Key, IntegerValue.Format(number), contentType, expiresAt);
+                version = AddEntry(operation.Key, IntegerValue.Format(number), contentType, expiresAt);
                 return new OperationResult(outcome, version, number);
             case WriteKind.PutOrDelete when operation.Value is not null:
-                version = Add(operation.Key, operation.Value, operation.ContentType, operation.ExpiryFrom(now));
+                version = AddEntry(operation.Key, operation.Value, operation.ContentType, operation.ExpiryFrom(now));
                 return new OperationResult(outcome, version);
             default: // a delete
                 if (live is null)
@@ -366,12 +382,17 @@ internal sealed class BatchBuilder(
         }
     }
 
-    private LogPosition AddTombstone(string key) => Add(key, value: null);
+    private LogPosition AddTombstone(string key) => AddEntry(key, value: null);
 
     // Adds an entry to the batch, and returns its version.
-    private LogPosition Add(string key, byte[]? value, string? contentType = null, DateTimeOffset? expiresAt = null)
+    private LogPosition AddEntry(
+        string key,
+        byte[]? value,
+        string? contentType = null,
+        DateTimeOffset? expiresAt = null
+    )
     {
-        var version = new LogPosition(epoch, before.Sequence + _entries.Count + 1);
+        var version = new LogPosition(epoch, logEnd.Sequence + _entries.Count + 1);
         var entry = new Entry(key, value, contentType, version, expiresAt);
         _entries.Add(entry);
         states[key] = KeyState.Of(entry);
@@ -383,7 +404,10 @@ internal sealed class BatchBuilder(
 /// <param name="IsFull">The stored data has reached its quota.</param>
 /// <param name="Idempotency">The limits of idempotency records.</param>
 /// <param name="ShortIdempotency">The limits of short-lived idempotency records.</param>
-/// <param name="IsNearlyFull">The stored data has reached 90 % of its quota.</param>
+/// <param name="IsNearlyFull">
+/// The stored data has reached 90 % of its quota. Redis commands that add data are refused then, because the last 10 %
+/// are reserved for HTTP writes.
+/// </param>
 internal readonly record struct WriteLimits(
     bool IsFull,
     IdempotencyLimits Idempotency,
@@ -391,11 +415,14 @@ internal readonly record struct WriteLimits(
     bool IsNearlyFull = false
 )
 {
+    /// <summary>Returns the limits of the kind of idempotency record that the request needs.</summary>
     public IdempotencyLimits Of(IdempotencyToken token) => token.IsShortLived ? ShortIdempotency : Idempotency;
 }
 
-/// <summary>The state of a range of idempotency records.</summary>
+/// <summary>The state of one kind of idempotency records: the short-lived ones, or the others.</summary>
 /// <param name="IsFull">The records have reached their limit.</param>
 /// <param name="ExpiredThrough">Records through this sequence have expired.</param>
-/// <param name="IsHalfFull">The records have reached half of their limit.</param>
+/// <param name="IsHalfFull">
+/// The records have reached half of their limit. The records of runs then omit the replies.
+/// </param>
 internal readonly record struct IdempotencyLimits(bool IsFull, long ExpiredThrough, bool IsHalfFull = false);

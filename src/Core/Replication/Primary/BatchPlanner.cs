@@ -4,8 +4,9 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// Chooses the requests of the next batch by the size of what they write. A touch writes the key's value again, so that
-/// value counts too. A request is never split, and the first one is always taken.
+/// Decides how many waiting requests fit into the next batch, by the size of what they write, and reads the state of
+/// their keys. A touch only changes the expiry of a key, but writes its value to the log again, so that value counts
+/// too. A request is never split, and the first one is always taken.
 /// </summary>
 internal static class BatchPlanner
 {
@@ -15,7 +16,8 @@ internal static class BatchPlanner
     public const int MaxEntries = 1024;
 
     /// <summary>
-    /// Reads what the evaluation needs. Returns the state of the keys, and how many requests fit into the batch.
+    /// Reads what <see cref="BatchBuilder"/> needs: the head (the entry without its value) of each key, and the values
+    /// that the fitting requests use. Returns the state of the keys, and how many requests fit into the batch.
     /// </summary>
     /// <exception cref="StoreFailedException">The store cannot be read.</exception>
     public static async ValueTask<(Dictionary<string, KeyState> States, int Fitting)> ReadAsync(
@@ -41,15 +43,19 @@ internal static class BatchPlanner
         }
 
         int fitting = CountFitting(writes, states, now);
-        IEnumerable<string> needed = KeysOfValues(writes[..fitting], states);
-        string[] keysToLoad = [.. needed.Where(key => states[key].Live is not null).Distinct(StringComparer.Ordinal)];
-        int index = 0;
-        while (index < keysToLoad.Length)
+        IEnumerable<string> keysWithNeededValues = KeysOfValues(writes[..fitting], states);
+        string[] keysToLoad =
+        [
+            .. keysWithNeededValues.Where(key => states[key].Live is not null).Distinct(StringComparer.Ordinal),
+        ];
+        int loadedCount = 0;
+        while (loadedCount < keysToLoad.Length)
         {
-            ManyEntries read = await store.ReadManyAsync(keysToLoad[index..], WriteQueue.MaxBatchBytes);
-            index += read.Entries.Count;
+            ManyEntries read = await store.ReadManyAsync(keysToLoad[loadedCount..], WriteQueue.MaxBatchBytes);
+            loadedCount += read.Entries.Count;
 
-            // An expired idempotency record may have been purged since its head was read.
+            // OfType skips the keys that were not found. That happens if an expired idempotency record was purged after
+            // its head was read.
             foreach (Entry entry in read.Entries.OfType<Entry>())
             {
                 states[entry.Key] = KeyState.Of(entry);
@@ -72,19 +78,20 @@ internal static class BatchPlanner
         }
 
         // The size of the largest value that an earlier request of this batch writes, by key.
-        var earlier = new Dictionary<string, int>(StringComparer.Ordinal);
+        var largestWrittenBytes = new Dictionary<string, int>(StringComparer.Ordinal);
         long bytes = 0;
         int entries = 0;
         for (int i = 0; i < writes.Count; i++)
         {
             foreach (Write operation in writes[i].Transaction.Operations)
             {
-                bytes += operation.SizeBytes + (operation.Kind == WriteKind.Touch ? CarriedBytes(operation.Key) : 0);
+                int rewrittenBytes = operation.Kind == WriteKind.Touch ? MaxValueBytesOf(operation.Key) : 0;
+                bytes += operation.SizeBytes + rewrittenBytes;
             }
 
             foreach (Command command in writes[i].Transaction.Commands ?? [])
             {
-                bytes += command.SizeBytes + command.ValueKeys.Sum(key => (long)CarriedBytes(key));
+                bytes += command.SizeBytes + command.ValueKeys.Sum(key => (long)MaxValueBytesOf(key));
             }
 
             // Each expired key needs a tombstone first.
@@ -97,9 +104,9 @@ internal static class BatchPlanner
 
             foreach (Write operation in writes[i].Transaction.Operations)
             {
-                if (operation.Value is { } value && value.Length > CarriedBytes(operation.Key))
+                if (operation.Value is { } value && value.Length > MaxValueBytesOf(operation.Key))
                 {
-                    earlier[operation.Key] = value.Length;
+                    largestWrittenBytes[operation.Key] = value.Length;
                 }
             }
         }
@@ -107,7 +114,8 @@ internal static class BatchPlanner
         return writes.Count;
 
         // The most bytes that the key's value can have at this point of the batch.
-        int CarriedBytes(string key) => Math.Max(earlier.GetValueOrDefault(key), states[key].Live?.ValueBytes ?? 0);
+        int MaxValueBytesOf(string key) =>
+            Math.Max(largestWrittenBytes.GetValueOrDefault(key), states[key].Live?.ValueBytes ?? 0);
     }
 
     // Most batches are far below all limits, even if all their keys have expired. Skip the exact count for them.
@@ -121,17 +129,21 @@ internal static class BatchPlanner
             keys += write.KeyCount;
             Transaction request = write.Transaction;
             bool hasTouch = Array.Exists(request.Operations, static operation => operation.Kind == WriteKind.Touch);
+
+            // Such a request also involves stored values, whose sizes SizeBytes does not include.
             if (hasTouch || Array.Exists(request.Commands ?? [], static command => command.ValueKeys.Any()))
             {
                 return false;
             }
         }
 
+        // Each key may need two entries: a tombstone if it has expired, and its new entry.
         return bytes <= WriteQueue.MaxBatchBytes && 2 * keys <= MaxEntries;
     }
 
     /// <summary>
-    /// Returns the bytes of the values that a request writes or compares. A touch writes the stored value again.
+    /// Returns the total size in bytes of the values that a request writes or compares. A touch writes the stored value
+    /// again. An addition counts with the size of the longest number.
     /// </summary>
     public static long ValueBytes(Transaction request, Dictionary<string, KeyState> states)
     {
@@ -150,7 +162,8 @@ internal static class BatchPlanner
     }
 
     /// <summary>
-    /// Returns the keys whose values are needed: compared or touched ones, numbers and idempotency records.
+    /// Returns the keys whose stored values the evaluation needs: keys that are touched, added to, compared by value or
+    /// read by a command, and the keys of idempotency records.
     /// </summary>
     public static IEnumerable<string> KeysOfValues(
         IReadOnlyCollection<WaitingWrite> writes,
@@ -161,12 +174,14 @@ internal static class BatchPlanner
         {
             Transaction request = write.Transaction;
 
-            // A request that is too large is refused without its values. This holds only if it is alone: an earlier
-            // request in the batch could make a value shorter.
+            // A request that is too large will be refused, so the values of its operations need not be read. That is
+            // certain only if it is alone in the batch: an earlier request could shorten a stored value, so that it
+            // fits.
             bool isTooLarge = writes.Count == 1 && ValueBytes(request, states) > request.MaxBytes;
             Write[] operations = isTooLarge ? [] : request.Operations;
             foreach (Write operation in operations)
             {
+                // A longer value cannot be a number, so the addition fails without reading it.
                 bool addsToNumber =
                     operation.Kind == WriteKind.Add && states[operation.Key].Live?.ValueBytes <= IntegerValue.MaxBytes;
                 if (operation.Kind == WriteKind.Touch || addsToNumber)
@@ -177,6 +192,7 @@ internal static class BatchPlanner
 
             foreach (KeyCondition condition in request.Conditions)
             {
+                // A stored value of another length differs anyway, so it need not be read.
                 if (condition.Value is { } value && states[condition.Key].Live?.ValueBytes == value.Length)
                 {
                     yield return condition.Key;
@@ -198,8 +214,8 @@ internal static class BatchPlanner
         }
     }
 
-    // Returns the keys whose values the first commands of a run need, as many as a batch may load. One value of the
-    // largest size always fits.
+    // Returns the keys whose values the commands of a run need. Stops before the first command with which these values
+    // together would exceed the size limit. The limit is at least run.MaxBytes, so one value of the largest size fits.
     private static IEnumerable<string> KeysOfCommandValues(Transaction run, Dictionary<string, KeyState> states)
     {
         HashSet<string>? seen = null;

@@ -4,8 +4,8 @@ using Diststore.Core.Model.Monitoring;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// Records when a batch was ordered, persisted and applied, and adds these steps to the traces of its writes. A batch
-/// without a traced write has none. Node scheduler only.
+/// Records when a batch was ordered, persisted and applied, and adds these steps to the traces of its writes. It is
+/// created only for a batch with at least one traced write. Node scheduler only.
 /// </summary>
 internal sealed class BatchTrace
 {
@@ -33,14 +33,18 @@ internal sealed class BatchTrace
     public void OnPersistedByOther() => _persistedByOtherAt ??= _context.Time.GetUtcNow();
 
     /// <summary>Adds the steps to the traces, after the batch was applied.</summary>
-    /// <param name="other">The other master; <see langword="null"/> if it was not required.</param>
-    public void End(string? other)
+    /// <param name="otherMaster">
+    /// The name of the other master; <see langword="null"/> if its acknowledgement was not required.
+    /// </param>
+    public void End(string? otherMaster)
     {
         DateTimeOffset now = _context.Time.GetUtcNow();
         string self = _context.Self.Name;
         DateTimeOffset persistedAt = _persistedAt ?? now;
+
+        // The batch was committed when the slower of the two masters had persisted it.
         DateTimeOffset committedAt = persistedAt;
-        if (other is not null && _persistedByOtherAt > persistedAt)
+        if (otherMaster is not null && _persistedByOtherAt > persistedAt)
         {
             committedAt = _persistedByOtherAt.Value;
         }
@@ -55,9 +59,9 @@ internal sealed class BatchTrace
             RequestTrace.Add(trace.Parent, "order", self, trace.ArrivedAt, _orderedAt);
             ActivityContext commit = RequestTrace.Add(trace.Parent, "commit", self, _orderedAt, committedAt);
             RequestTrace.Add(commit, "persist", self, _orderedAt, persistedAt);
-            if (other is not null && _persistedByOtherAt is { } persistedByOtherAt)
+            if (otherMaster is not null && _persistedByOtherAt is { } persistedByOtherAt)
             {
-                RequestTrace.Add(commit, "persist", other, _orderedAt, persistedByOtherAt);
+                RequestTrace.Add(commit, "persist", otherMaster, _orderedAt, persistedByOtherAt);
             }
 
             RequestTrace.Add(trace.Parent, "apply", self, committedAt, now);

@@ -25,8 +25,8 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
 
             // After a full round, more entries may have expired, so the next round starts at once. But if the writes
             // were refused, for instance with too few masters in sync, the sweep pauses.
-            bool isDone = await ExpireAsync(expired);
-            if (expired.Count < MaxEntriesPerRound || !isDone)
+            bool wereWritten = await ExpireAsync(expired);
+            if (expired.Count < MaxEntriesPerRound || !wereWritten)
             {
                 await context.DelayToNextPeriod(SweepPeriod);
             }

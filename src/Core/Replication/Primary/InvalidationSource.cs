@@ -10,7 +10,8 @@ namespace Diststore.Core.Replication.Primary;
 /// </summary>
 internal sealed class InvalidationSource(NodeContext context, RoleManager roleManager, PrimaryRole primary)
 {
-    // The maximum bytes of older changes that one poll reads from the store. A node that needs more drops all copies.
+    // Recent changes are kept in memory. If a node needs older ones, its poll reads at most this many bytes of them
+    // from the store. A node that needs more is told to drop all its copies.
     private const int MaxReadBytes = 64 << 10;
 
     // Each view has a new directory, because another primary may have received newer reports in between.
@@ -24,16 +25,19 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
         _localHolders.GetPossibleHolders(
             context.Transport.Members,
             context.Settings.Name,
-            roleManager.LocalEntries.CreateReport(default).HasAny
+            roleManager.LocalEntries.CreateReport(timestamp: default).HasAny
         );
 
-    /// <summary>Returns the changes since a node's last poll, and their freshness.</summary>
+    /// <summary>
+    /// Answers a poll: records the node's report, and returns the changes since its last poll with their age.
+    /// </summary>
     public async Task<InvalidationReply> HandleAsync(InvalidationRequest request)
     {
         OnReport(request.LocalEntries);
         InvalidationReply reply = await ReadChangesAsync(request);
 
-        // A new view may have begun meanwhile, with a new directory.
+        // The report is recorded again, because a new view with a new, empty directory may have begun during the read.
+        // The same directory ignores the repetition.
         OnReport(request.LocalEntries);
         return reply with { Timestamp = _localHolders.Now };
     }
@@ -45,7 +49,8 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
             return Refused();
         }
 
-        // The view may change during the verification, so it is checked again.
+        // The age of the reply counts towards the age of the node's copies, so it may use only a third of the staleness
+        // bound. The view may change during the verification, so it is checked again.
         bool isCurrent = await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness / 3);
         if (!isCurrent || !IsForThisView())
         {
@@ -54,10 +59,12 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
 
         LogPosition? since = FindStart(request);
         InvalidationPage page = roleManager.Changes.PageAfter(since, roleManager.ReadSource.Age(context.Time));
-        if (page.RequiresReset && since is { } old)
+
+        // The changes in memory do not reach back far enough. Try the store before the node has to drop all its copies.
+        if (page.RequiresReset && since is { } start)
         {
-            ChangePage stored = await context.Store.ReadChangesAsync(old.Sequence, MaxReadBytes);
-            if (stored.IsComplete && old.Sequence >= stored.CompactedThrough)
+            ChangePage stored = await context.Store.ReadChangesAsync(start.Sequence, MaxReadBytes);
+            if (stored.IsComplete && start.Sequence >= stored.CompactedThrough)
             {
                 IEnumerable<Entry> entries = stored.Entries.Where(static entry => !InternalKeys.IsInternal(entry.Key));
                 page = page with
@@ -73,7 +80,8 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
             ? Refused()
             : new InvalidationReply(primary.View, page, PrimaryClock: context.Time.GetUtcNow());
 
-        // A secondary applies its log up to the position in the reply. That position is valid only within one view.
+        // IsMaster marks a poll of the secondary, which applies its log up to the position in the reply. That is safe
+        // only if both masters are in the same view. Other nodes may poll from any view.
         bool IsForThisView() => !request.IsMaster || request.Epoch == primary.View.Epoch;
     }
 

@@ -4,19 +4,22 @@ namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
 /// A primary's list of the nodes that may have local-only entries, for one view: all nodes except those that have
-/// recently reported that they have none. Such a report counts only if it repeats a timestamp of this directory, and
-/// for a limited time from that timestamp. Therefore delayed reports, and those of an earlier incarnation or to another
-/// primary, cannot hide a holder. Node scheduler only.
+/// recently reported that they have none. The primary puts a timestamp of this directory into its reply to each poll,
+/// and the node repeats it in its next report. A report of "none" counts only if it repeats such a timestamp, and only
+/// for a limited time from that timestamp. So a node with entries is never left out because of a report that was
+/// delayed, came from its earlier incarnation, or was meant for another primary. Node scheduler only.
 /// </summary>
-/// <param name="id">A random id.</param>
+/// <param name="id">A random id, by which this directory recognizes its own timestamps.</param>
 /// <param name="time">The clock.</param>
-/// <param name="bound">How long a report of "none" counts.</param>
-internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan bound)
+/// <param name="reportLifetime">How long a report of "none" counts.</param>
+internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan reportLifetime)
 {
     /// <summary>The maximum number of nodes in a response. If there are more, the reader must ask all nodes.</summary>
     public const int MaxNamed = 1024;
 
-    /// <summary>The maximum number of nodes with a report. All others may have local-only entries.</summary>
+    /// <summary>
+    /// The maximum number of nodes whose report is kept. A node without a kept report counts as a possible holder.
+    /// </summary>
     public const int MaxReports = 2 * MaxNamed;
 
     private readonly Dictionary<string, Report> _reports = new(StringComparer.Ordinal);
@@ -28,8 +31,8 @@ internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan
     public void OnReport(LocalEntriesReport report)
     {
         bool isKnownIncarnation =
-            _reports.TryGetValue(report.Node, out Report last) && last.IncarnationId == report.IncarnationId;
-        if (isKnownIncarnation && report.Number <= last.Number)
+            _reports.TryGetValue(report.Node, out Report previous) && previous.IncarnationId == report.IncarnationId;
+        if (isKnownIncarnation && report.Number <= previous.Number)
         {
             return;
         }
@@ -56,30 +59,30 @@ internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan
     /// </summary>
     public string[]? GetPossibleHolders(IReadOnlyList<string> members, string self, bool selfHoldsAny)
     {
-        var named = new List<string>();
+        var holders = new List<string>();
         foreach (string member in members)
         {
             bool mayHoldAny = member == self ? selfHoldsAny : !HasNone(member);
             if (mayHoldAny)
             {
-                named.Add(member);
+                holders.Add(member);
             }
         }
 
-        named.AddRange(
+        holders.AddRange(
             _reports
                 .Where(report => report.Value.HasAny && IsRecent(report.Value) && !members.Contains(report.Key))
                 .Select(static report => report.Key)
         );
-        return named.Count <= MaxNamed ? [.. named] : null;
+        return holders.Count <= MaxNamed ? [.. holders] : null;
     }
 
     private bool HasNone(string node) =>
         _reports.TryGetValue(node, out Report report)
         && report.NoneSince is { } since
-        && time.GetElapsedTime(since) <= bound;
+        && time.GetElapsedTime(since) <= reportLifetime;
 
-    private bool IsRecent(in Report report) => time.GetElapsedTime(report.ReceivedAt) <= bound;
+    private bool IsRecent(in Report report) => time.GetElapsedTime(report.ReceivedAt) <= reportLifetime;
 
     private bool TryMakeRoomFor(string node)
     {
@@ -99,6 +102,8 @@ internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan
         return _reports.Count < MaxReports;
     }
 
+    // The latest report of a node. Number rises with each report of an incarnation. NoneSince is the timestamp from
+    // which its "none" counts; null if the node has entries, or did not repeat a timestamp of this directory.
     private readonly record struct Report(
         Guid IncarnationId,
         long Number,

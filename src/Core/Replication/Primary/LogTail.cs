@@ -11,7 +11,7 @@ namespace Diststore.Core.Replication.Primary;
 /// </summary>
 internal sealed class LogTail
 {
-    /// <summary>Committed batches are removed beyond this many bytes.</summary>
+    /// <summary>If all batches together exceed this many bytes, the oldest committed ones are removed.</summary>
     public const long MaxBytes = 32L << 20;
 
     private readonly LinkedList<Batch> _batches = new();
@@ -34,6 +34,7 @@ internal sealed class LogTail
     /// <summary>The position before the oldest batch.</summary>
     public LogPosition Start { get; private set; }
 
+    /// <summary>Appends a batch that was just ordered, or taken over from the store.</summary>
     public void Add(Batch batch)
     {
         _batches.AddLast(batch);

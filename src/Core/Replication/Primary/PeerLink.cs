@@ -6,17 +6,18 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// Sends the log to the other master in one view, and tracks what it has persisted. One message is under way at a time.
-/// With more, most would arrive out of order, because the thread pool runs the newest message first. Node scheduler
-/// only.
+/// Sends the log to the other master in one view, and tracks what that master has persisted. Only one message is under
+/// way at a time. If there were several, most would arrive out of order, because the thread pool runs the newest
+/// message first. Node scheduler only.
 /// </summary>
 internal sealed class PeerLink(NodeContext context, MasterView view, MasterId peer, LogTail log, ReplicaProgress owner)
 {
-    // The next batch carries the committed position. If none follows within this time, the position is sent alone.
-    private static readonly TimeSpan CommitPause = TimeSpan.FromMilliseconds(5);
+    // The other master normally learns the committed position with the next batch. If no batch follows within this
+    // time, the position is sent in a message of its own.
+    private static readonly TimeSpan CommitNoticeDelay = TimeSpan.FromMilliseconds(5);
 
     private readonly AsyncCondition _changed = new();
-    private long _committed; // the sequence that the other master knows to be committed
+    private long _commitKnownToPeer; // the sequence through which the other master knows the log to be committed
 
     public MasterId Peer => peer;
 
@@ -47,14 +48,14 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
             {
                 await SendAsync(batch);
             }
-            else if (context.Store.State.Applied.Sequence <= _committed)
+            else if (context.Store.State.Applied.Sequence <= _commitKnownToPeer)
             {
                 await _changed.WaitAsync();
             }
             else
             {
                 // The other master does not know the newest committed position yet.
-                bool wasWoken = await _changed.WaitAsync(CommitPause, context.Time, context.Stopping);
+                bool wasWoken = await _changed.WaitAsync(CommitNoticeDelay, context.Time, context.Stopping);
                 if (!wasWoken && owner.IsCurrent(this))
                 {
                     await SendAsync(log.After(Acknowledged));
@@ -63,6 +64,8 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
         }
     }
 
+    // Sends the committed position, and the batch if there is one. The primary applies a batch as soon as it is
+    // committed, so its applied position serves as the committed position.
     private async Task SendAsync(Batch? batch)
     {
         StoreState state = context.Store.State;
@@ -79,14 +82,14 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
 
         if (reply?.Persisted is { } persisted)
         {
-            _committed = request.Commit.Sequence;
+            _commitKnownToPeer = request.Commit.Sequence;
             Acknowledged = Math.Max(Acknowledged, persisted.Sequence);
             owner.OnProgress();
             return;
         }
 
-        // The link keeps trying until a new view ends it. So if the registry is down, writes continue as soon as the
-        // other master answers again.
+        // The link keeps trying until it is replaced or ended, normally by the view that removes the other master. If
+        // the registry is down, no such view comes. Writes then continue as soon as the other master answers again.
         string reason = reply is null ? "it did not answer a batch in time" : "it refused a batch";
         owner.OnRefused(this, reply?.View, reason);
         await context.Delay(NodeContext.RetryPause);

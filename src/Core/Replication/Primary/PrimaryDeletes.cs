@@ -71,17 +71,19 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
         );
         if (failure is not null)
         {
+            // The reply repeats request.After, so that the caller tries the same page again.
             return new PrefixDeleteReply(failure.Status, deleted, request.After, failure.View, failure.Detail);
         }
 
-        LogPosition last = replies.Select(static reply => reply.Version).Append(page.Applied).Max();
+        // The version of the newest tombstone, or the position of the scan if no key was deleted.
+        LogPosition lastPosition = replies.Select(static reply => reply.Version).Append(page.Applied).Max();
         return new PrefixDeleteReply(
             WriteOutcome.Done,
             deleted,
             page.Next,
             primary.View,
             DeletedThrough: page.Applied,
-            Last: last
+            Last: lastPosition
         );
     }
 

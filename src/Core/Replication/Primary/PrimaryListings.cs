@@ -15,21 +15,23 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
 
     private const int ValuesWeight = 8;
 
-    // The maximum number of scans for one count. Each reads a limited number of rows, so other work can run in between.
+    // The maximum number of scans of the store for one request that counts keys. Each scan reads a limited number of
+    // rows, so other work can run in between.
     private const int MaxCountScans = 16;
 
-    // The number of recent cursors that stay valid. Their keys take at most 32 MiB.
+    // A cursor is a number that stands for the last key of a page, because Redis' SCAN continues from a number. Only
+    // this many recent cursors stay valid. Their keys take at most 32 MiB.
     private const int MaxCursors = 16_384;
 
     private readonly Dictionary<long, string> _cursors = []; // the key after which each cursor continues
     private long _lastCursor;
-    private int _activePages;
+    private int _activeWeight; // the pages in progress; one with values counts ValuesWeight times
 
     /// <summary>Returns a page, or <see langword="null"/> if this node cannot verify that it is the primary.</summary>
     public async Task<ListResult?> ListAsync(ListQuery query)
     {
         int weight = query.Fields == ListFields.Values ? ValuesWeight : 1;
-        if (_activePages + weight > MaxListings)
+        if (_activeWeight + weight > MaxListings)
         {
             string detail = $"the primary is already building {MaxListings} pages of keys; try again later";
             return new ListResult(
@@ -43,7 +45,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
             );
         }
 
-        _activePages += weight;
+        _activeWeight += weight;
         try
         {
             bool isCurrent;
@@ -66,7 +68,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         }
         finally
         {
-            _activePages -= weight;
+            _activeWeight -= weight;
         }
     }
 
@@ -74,7 +76,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     {
         if (query.Cursor is { } cursor)
         {
-            return ContinueAsync(query, cursor);
+            return ListKeysFromCursorAsync(query, cursor);
         }
 
         return query.Fields switch
@@ -88,12 +90,13 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     private async Task<ListResult> ListKeysAsync(ListQuery query)
     {
         HeadPage page = await ScanPageAsync(query);
-        return Page(page, [.. page.Heads.Select(static head => ToListedKey(head))]);
+        return ToListResult(page, [.. page.Heads.Select(static head => ToListedKey(head))]);
     }
 
-    // Cursors begin at a random number, so that those of a former primary are unknown. They stay below 2^53, for
-    // clients in JavaScript.
-    private async Task<ListResult> ContinueAsync(ListQuery query, long cursor)
+    // Lists the keys after a cursor, and creates the cursor of the next page. An unknown cursor, such as 0, starts at
+    // the first key. The first cursor is random, so that a cursor of a former primary is not mistaken for one of this
+    // primary. Cursors stay below 2^53, because JavaScript clients cannot represent larger integers exactly.
+    private async Task<ListResult> ListKeysFromCursorAsync(ListQuery query, long cursor)
     {
         ListResult page = await ListKeysAsync(query with { After = _cursors.GetValueOrDefault(cursor) });
         if (page.Next is null)
@@ -107,8 +110,9 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         return page with { Next = null, NextCursor = _lastCursor };
     }
 
-    // The values are read after the keys. So a value may be newer than the page's position, and a key may be gone. A
-    // client that continues with the change feed from that position gets both changes.
+    // The values are read after the keys. In between, a key may have been overwritten or deleted, so the page may show
+    // changes that are newer than its position. That is harmless: a client that continues with the change feed from
+    // that position receives these changes again.
     private async Task<ListResult> ListValuesAsync(ListQuery query)
     {
         HeadPage page = await ScanPageAsync(query);
@@ -131,7 +135,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
             page = page with { Next = page.Heads[count - 1].Key };
         }
 
-        return Page(page, keys);
+        return ToListResult(page, keys);
     }
 
     private async Task<ListResult> CountAsync(ListQuery query)
@@ -150,13 +154,14 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
             scans++;
         } while (after is not null && scans < MaxCountScans);
 
-        ListResult result = Page(page, keys: []);
+        ListResult result = ToListResult(page, keys: []);
         return result with { Count = count, ValueBytes = bytes };
     }
 
     private ValueTask<HeadPage> ScanAsync(ListQuery query, string? after, int limit, int maxBytes)
     {
-        // A scan of a snapshot includes expired keys, because their expiry may have been extended since.
+        // Without a time, the scan includes expired keys. A scan of a snapshot needs them, because their expiry may
+        // have been extended since the snapshot was taken.
         DateTimeOffset? now = query.Snapshot is null ? context.Time.GetUtcNow() : null;
         var scan = new HeadScan(query.Prefix, after, limit, maxBytes, now) { Snapshot = query.Snapshot };
         return context.Store.ScanHeadsAsync(scan);
@@ -168,6 +173,6 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     private static ListedKey ToListedKey(EntryHead head, byte[]? value = null) =>
         new(head.Key, head.Version, head.ValueBytes, head.ContentType, head.ExpiresAt, value);
 
-    private ListResult Page(HeadPage page, ListedKey[] keys) =>
+    private ListResult ToListResult(HeadPage page, ListedKey[] keys) =>
         new(IsAvailable: true, keys, page.Next, page.Applied, context.Settings.Name);
 }

@@ -9,17 +9,20 @@ namespace Diststore.Core.Replication.Primary;
 /// <summary>Reads that only the primary can answer. Node scheduler only.</summary>
 internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager, PrimaryRole primary)
 {
-    // The maximum number of attempts of one read. A read is repeated if it finds expired entries.
+    // The maximum number of attempts of one read. If a strong read finds expired entries, it writes their tombstones
+    // and reads again.
     internal const int MaxFetchRounds = 3;
 
     /// <summary>
-    /// Returns the entry of each key, or that it does not exist. Replies that do not fit into one
-    /// message are <see langword="null"/>.
+    /// Returns a reply for each key: its entry, or that it does not exist. Replies that do not fit into one message are
+    /// <see langword="null"/>. All have the status <see cref="FetchStatus.Unknown"/> if this node cannot verify that it
+    /// is the primary, or still finds expired entries in its last attempt.
     /// </summary>
     public async Task<FetchReply?[]> FetchAsync(FetchRequest[] requests)
     {
         for (int round = 0; round < MaxFetchRounds; round++)
         {
+            // If a reader has seen a sequence that this node has not applied, another node may be the primary by now.
             bool needsVerification = requests.Any(request =>
                 request.IsStrong || context.Store.State.Applied.Sequence < request.MinSequence
             );
@@ -65,7 +68,8 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
                 return replies;
             }
 
-            // Write tombstones first. A later primary with a slower clock would otherwise see these entries as live.
+            // Before a strong read reports an expired entry as missing, its tombstone must be in the log. Otherwise a
+            // later primary with a slower clock could return the entry again.
             await primary.Expiry.ExpireAsync(expired);
         }
 
@@ -78,12 +82,12 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
     /// </summary>
     public async Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query)
     {
-        string name = context.Settings.Name;
+        string nodeName = context.Settings.Name;
         for (int round = 0; round < MaxFetchRounds; round++)
         {
             if (!primary.IsReady || !await primary.Verifier.VerifyAsync() || primary.HasEnded)
             {
-                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, name, primary.Newest);
+                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, nodeName, primary.Newest);
             }
 
             ReadSource source = roleManager.ReadSource;
@@ -93,7 +97,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             );
             if (primary.HasEnded)
             {
-                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, name, primary.Newest);
+                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, nodeName, primary.Newest);
             }
 
             DateTimeOffset now = context.Time.GetUtcNow();
@@ -113,7 +117,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
                     SnapshotStatus.Read,
                     entries[..fitting],
                     fitting,
-                    name,
+                    nodeName,
                     Age: source.Age(context.Time)
                 );
             }
@@ -121,7 +125,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             await primary.Expiry.ExpireAsync(expired);
         }
 
-        return SnapshotReply.WithoutEntries(SnapshotStatus.WritesPending, name);
+        return SnapshotReply.WithoutEntries(SnapshotStatus.WritesPending, nodeName);
     }
 
     private async ValueTask<IReadOnlyList<Entry?>> ReadAsync(FetchRequest[] requests)

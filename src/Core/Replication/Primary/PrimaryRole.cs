@@ -9,13 +9,16 @@ using Diststore.Core.Replication.Idempotency;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>The primary role: orders, replicates, applies and acknowledges all writes. Node scheduler only.</summary>
-/// <remarks>Connects the parts; each owns its state. One instance lives as long as the node stays primary.</remarks>
+/// <remarks>
+/// This class connects the parts of the role, such as <see cref="Writes"/> and <see cref="Reads"/>. Each part owns its
+/// state. One instance lives as long as the node stays primary, also across views.
+/// </remarks>
 internal sealed class PrimaryRole
 {
     private readonly NodeContext _context;
     private readonly RoleManager _roleManager;
     private readonly Action<Batch> _onApplied;
-    private bool _isHandingOver; // orders nothing more in this view
+    private bool _isHandingOver; // if true, this node orders no more writes in this view
 
     /// <param name="context">The node's services.</param>
     /// <param name="roleManager">The node's role manager.</param>
@@ -40,7 +43,7 @@ internal sealed class PrimaryRole
         Deletes = new PrimaryDeletes(context, this);
     }
 
-    /// <summary>The newest batches. The last one may be under way.</summary>
+    /// <summary>The newest batches of the replicated log, in memory. The last one may not be committed yet.</summary>
     public LogTail Log { get; }
 
     /// <summary>Orders, persists, applies and answers writes.</summary>
@@ -76,7 +79,10 @@ internal sealed class PrimaryRole
     /// <summary>The view in which this node is the primary.</summary>
     public MasterView View { get; private set; }
 
-    /// <summary>The newest view that this node knows. Refused requests return it.</summary>
+    /// <summary>
+    /// The newest view that this node knows. It may be newer than <see cref="View"/>, and name another primary.
+    /// Refusals carry it, so that the sender can find the current primary.
+    /// </summary>
     public MasterView? Newest => _roleManager.Views.Newest;
 
     /// <summary>True if the role has ended. It never resumes.</summary>
@@ -88,13 +94,21 @@ internal sealed class PrimaryRole
     /// <summary>True if its store has failed. As the last in-sync master it then still serves reads.</summary>
     public bool HasStoreFailed { get; private set; }
 
-    /// <summary>True if it may order writes.</summary>
-    public bool MayOrder => !IsChanging && !HasStoreFailed && !View.IsContested;
+    /// <summary>
+    /// True if this primary may add writes to its log: it is ready, is not handing over, knows no newer view, its store
+    /// works, and the view is not contested. The size of the in-sync set does not matter here.
+    /// </summary>
+    public bool MayOrder => !IsInTransition && !HasStoreFailed && !View.IsContested;
 
-    /// <summary>True if it would acknowledge a write now, as far as this node knows.</summary>
+    /// <summary>
+    /// True if this primary may order writes, and the in-sync set is also large enough to acknowledge them.
+    /// </summary>
     public bool CanAcknowledgeWrites => MayOrder && HasEnoughInSync;
 
-    /// <summary>The reason to refuse new writes, or <see langword="null"/>.</summary>
+    /// <summary>
+    /// The reason to refuse a write as it arrives, without queueing it; <see langword="null"/> if there is none. Only
+    /// lasting problems count. During a change of the view, a write waits in the queue instead.
+    /// </summary>
     public string? WriteRefusal
     {
         get
@@ -108,7 +122,10 @@ internal sealed class PrimaryRole
         }
     }
 
-    /// <summary>The reason not to acknowledge committed writes, or <see langword="null"/>.</summary>
+    /// <summary>
+    /// The reason why no write may be acknowledged in this view, even if it is committed; <see langword="null"/> if
+    /// there is none.
+    /// </summary>
     public string? AcknowledgementRefusal
     {
         get
@@ -127,17 +144,19 @@ internal sealed class PrimaryRole
         Writes.Problems
         | ProblemIf(HasStoreFailed, PrimaryProblems.DiskFailed)
         | ProblemIf(!HasEnoughInSync, PrimaryProblems.TooFewInSync)
-        | ProblemIf(IsChanging, PrimaryProblems.Changing)
+        | ProblemIf(IsInTransition, PrimaryProblems.Changing)
         | ProblemIf(OtherMaster.State == ReplicaState.Dropping, PrimaryProblems.SecondaryLost);
 
-    private bool IsChanging => !IsReady || _isHandingOver || Newest != View;
+    // True while this node takes over the role, hands it over, or knows a newer view that it has not entered yet.
+    private bool IsInTransition => !IsReady || _isHandingOver || Newest != View;
 
     private bool HasEnoughInSync => View.InSyncSet.Count() >= _context.Settings.MinInSync;
 
     /// <summary>Enters the first view and starts the background loops.</summary>
     public void Start()
     {
-        // This must come first. Otherwise the write loop would commit the inherited log without the other master.
+        // The view must be entered before the write loop starts, because entering makes the secondary the required
+        // acknowledger. Otherwise the loop would commit the pending batches of earlier primaries without the secondary.
         Enter(View);
         _context.RunInBackground(Writes.RunAsync());
         _context.RunInBackground(Expiry.RunAsync());
@@ -165,8 +184,8 @@ internal sealed class PrimaryRole
     }
 
     /// <summary>
-    /// Returns whether this log has a position. Uncommitted batches count, because another master may have applied them
-    /// already.
+    /// Returns whether the log of this primary contains the position in the request. Batches that are not committed
+    /// here count too, because another master may have applied them already.
     /// </summary>
     public LogReply FindInLog(LogRequest request)
     {
@@ -180,8 +199,7 @@ internal sealed class PrimaryRole
     }
 
     /// <summary>
-    /// Hands the primary role to the secondary. First stops ordering, and waits until all
-    /// ordered writes are applied.
+    /// Hands the primary role to the secondary. First stops ordering, and waits until all ordered writes are applied.
     /// </summary>
     /// <remarks>
     /// After the request to the registry, this node orders nothing until it sees a higher epoch. The registry may have
@@ -207,6 +225,7 @@ internal sealed class PrimaryRole
         _context.Log.HandingOver(view.Other!);
         while (IsUnchanged() && _context.Store.State.Applied.Sequence < Log.Last.Sequence)
         {
+            // This borrows the signal of the change feed, which is set whenever a batch is applied or the role ends.
             await Watchers.WaitForChangeAsync(_context.Settings.ReplyTimeout);
         }
 
@@ -227,7 +246,9 @@ internal sealed class PrimaryRole
         bool MayHandOver() => View == view && view.OtherInSync && MayOrder;
     }
 
-    /// <summary>True if the registry still stores this view.</summary>
+    /// <summary>
+    /// Returns true if the registry answers and still stores the view of this primary. Adopts a newer stored view.
+    /// </summary>
     public async Task<bool> IsStoredAsync()
     {
         MasterView current = View;

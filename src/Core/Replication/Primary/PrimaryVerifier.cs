@@ -37,6 +37,7 @@ internal sealed class PrimaryVerifier
                 return true;
             }
 
+            // The round has failed. Another one can succeed only in a newer view.
             if (_roleManager.Views.IsNewest(view) || _roleManager.Views.Newest is not { } newer)
             {
                 return false;
@@ -49,17 +50,17 @@ internal sealed class PrimaryVerifier
     }
 
     /// <summary>
-    /// Returns whether this node was the primary within <paramref name="bound"/> and has applied all writes
-    /// acknowledged before. Verifies it if necessary.
+    /// Returns whether this node was still the primary at most <paramref name="maxAge"/> ago, and has applied all
+    /// writes that were acknowledged before that moment. If the last verification is older, it verifies again.
     /// </summary>
-    public async ValueTask<bool> IsCurrentAsync(TimeSpan bound)
+    public async ValueTask<bool> IsCurrentAsync(TimeSpan maxAge)
     {
         if (!_primary.IsReady)
         {
             return false;
         }
 
-        if (_roleManager.ReadSource.Age(_context.Time) <= bound)
+        if (_roleManager.ReadSource.Age(_context.Time) <= maxAge)
         {
             return true;
         }
@@ -70,7 +71,7 @@ internal sealed class PrimaryVerifier
     private async Task<bool> VerifyOnceAsync()
     {
         MasterView view = _primary.View;
-        FreshnessTimestamp sent = FreshnessTimestamp.Now(_context.Time);
+        FreshnessTimestamp askedAt = FreshnessTimestamp.Now(_context.Time);
         if (_primary.HasEnded || !_roleManager.Views.IsNewest(view))
         {
             return false;
@@ -91,8 +92,9 @@ internal sealed class PrimaryVerifier
         // Until the primary is ready, it may not have applied all acknowledged writes of earlier primaries.
         if (_primary.IsReady)
         {
+            // No other node can replace a primary that is alone, so its data stays current until another master joins.
             bool isAlone = _primary.OtherMaster.RequiredAcknowledger is null;
-            _roleManager.SetFreshAsOf(isAlone ? FreshnessTimestamp.Always : sent);
+            _roleManager.SetFreshAsOf(isAlone ? FreshnessTimestamp.Always : askedAt);
         }
 
         return true;

@@ -16,15 +16,19 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
 
     private PeerLink? _link; // set while batches are sent
     private long _attempt; // number of the learner's current sync attempt
-    private long _admissionSequence; // sequence that a learner needs to be admitted
+    // The end of the log when the stream began. Once the learner has persisted it, the registry is asked to add the
+    // learner to the in-sync set.
+    private long _admissionSequence;
+
     private string? _dropReason; // set while the secondary is being dropped
 
     /// <summary>The current state. Only <see cref="TransitionTo"/> changes it.</summary>
     public ReplicaState State { get; private set; }
 
     /// <summary>
-    /// The master that must acknowledge every batch and every verification, besides this node. It is in the in-sync
-    /// set, may be in it already, or is a learner that receives the stream.
+    /// The other master, if it must acknowledge every batch and every verification; otherwise <see langword="null"/>.
+    /// It must do so in three cases: it is in the in-sync set; the registry was asked to add it, and may have done so;
+    /// or it is a learner to which new batches are streamed.
     /// </summary>
     public MasterId? RequiredAcknowledger =>
         State is ReplicaState.None or ReplicaState.Syncing ? null : primary.View.Other;
@@ -71,8 +75,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     }
 
     /// <summary>
-    /// Stops admitting a learner, because this node could not persist the new view. If the registry may have added the
-    /// learner already, it stays required.
+    /// Gives up the learner after the store of this node has failed, because this node could not persist the view that
+    /// adds it. If the registry may have added the learner already, its acknowledgement stays required.
     /// </summary>
     public void AbandonLearner()
     {
@@ -82,15 +86,15 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         }
     }
 
-    /// <summary>Ends the role.</summary>
+    /// <summary>Stops replicating, because the primary role has ended.</summary>
     public void End() => TransitionTo(ReplicaState.None);
 
-    /// <summary>Sends a new batch, or a new committed position.</summary>
+    /// <summary>Wakes the link to the other master, so that it sends a new batch or a new committed position.</summary>
     public void Wake() => _link?.Wake();
 
     /// <summary>
-    /// Asks the other master whether the epoch is still the newest. Considers it lost if it does not
-    /// confirm and knows no higher view.
+    /// Asks the other master whether the epoch is still the newest. If that master does not confirm it, this node
+    /// adopts the newer view in the reply. Without such a view, the other master counts as lost.
     /// </summary>
     public async Task<bool> ConfirmAsync(MasterView view, MasterId peer)
     {
@@ -152,6 +156,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
             return new SyncPageReply(Page: null, primary.Newest);
         }
 
+        // After the last page, the learner pulls all changes since its first page was read, including deletes. A
+        // request without After asks for that first page; later ones carry the sequence at which it was read.
         KeepTombstonesAfter = request.After is null ? context.Store.State.Applied.Sequence : request.FirstSequence;
         var scan = new KeyScan(Prefix: "", request.After, MaxKeys: int.MaxValue, SyncPageBytes, Tombstones: true);
         KeyPage page = await context.Store.ScanAsync(scan);
@@ -173,6 +179,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
 
         KeepTombstonesAfter = request.Since;
         ChangePage page = await context.Store.ReadChangesAsync(request.Since, SyncPageBytes);
+
+        // Checked again, because tombstones may have been purged during the read.
         return request.Since < page.CompactedThrough
             ? new SyncChangesReply(Page: null, IsCompacted: true, View: null)
             : new SyncChangesReply(page, IsCompacted: false, View: null);
@@ -180,7 +188,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
 
     /// <summary>
     /// Starts to stream batches to a learner, from its applied position on. Its acknowledgement is required from now
-    /// on. The registry is asked to add it once it has everything before this moment.
+    /// on. The registry is asked to add it to the in-sync set once it has persisted all batches that are ordered by
+    /// now.
     /// </summary>
     public MasterReply StartStream(StreamRequest request)
     {
@@ -212,7 +221,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         && _link?.Peer == request.From
         && request.Attempt == _attempt;
 
-    /// <summary>True if a link is the one of this view.</summary>
+    /// <summary>True if the link is still the one in use, and the primary role has not ended.</summary>
     public bool IsCurrent(PeerLink link) => !primary.HasEnded && link == _link;
 
     /// <summary>Records that the other master has persisted more.</summary>
@@ -239,11 +248,13 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     }
 
     /// <summary>
-    /// Stops waiting for the other master: a learner syncs again, and the registry removes a secondary.
+    /// Handles the loss of the other master. A streaming learner is no longer required, and must sync again. A master
+    /// that is or may be in the in-sync set stays required until the registry has removed it.
     /// </summary>
     public void OnLost(PeerLink link, string reason)
     {
-        // After a store failure this node could not persist a new view.
+        // If the store of this node has failed, it could not persist the view that removes the other master. So it does
+        // not ask for that view.
         if (!IsCurrent(link) || primary.HasStoreFailed)
         {
             return;
@@ -266,7 +277,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         }
     }
 
-    // All transitions. Only a new view, the end of the role, or a store failure leads back to None.
+    // Changes the state, and throws if the transition is not one of those listed. Only a new view, the end of the role,
+    // or a store failure leads back to None.
     private void TransitionTo(ReplicaState next)
     {
         bool isLegal = (State, next) switch
@@ -355,6 +367,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
 
     private async Task AdmitAsync(MasterView view, MasterId learner)
     {
+        // Stored first: if the registry adds the learner and its storage then loses that view, the recovery of the view
+        // must know that the learner may have been in sync.
         await context.Store.RememberCandidateAsync(view.Epoch, learner);
         await primary.AskRegistryUntilNewViewAsync(
             view,

@@ -3,21 +3,27 @@ namespace Diststore.Core.Replication.Primary;
 /// <summary>The other master's state, as the primary sees it. See <see cref="ReplicaProgress"/>.</summary>
 internal enum ReplicaState
 {
-    /// <summary>There is no other master, or it has not started to sync. Nothing depends on it.</summary>
+    /// <summary>There is no other master, or it has not started to sync. Writes do not wait for it.</summary>
     None = 0,
 
-    /// <summary>A learner fetches pages. Nothing depends on it.</summary>
+    /// <summary>A learner fetches pages. Writes do not wait for it.</summary>
     Syncing = 1,
 
     /// <summary>A learner receives batches. Its acknowledgement is required.</summary>
     Streaming = 2,
 
-    /// <summary>The learner has caught up, and the registry is asked to add it. It may be in the in-sync set.</summary>
+    /// <summary>
+    /// The learner has caught up, and the primary is asking the registry to add it to the in-sync set. The registry may
+    /// have done so already, so its acknowledgement is required.
+    /// </summary>
     Admitting = 3,
 
-    /// <summary>It is in the in-sync set.</summary>
+    /// <summary>The other master is in the in-sync set. Its acknowledgement is required.</summary>
     InSync = 4,
 
-    /// <summary>It has failed, and the registry is asked to remove it. It is, or may be, in the in-sync set.</summary>
+    /// <summary>
+    /// The other master has failed, and the primary is asking the registry to remove it. Until a new view arrives, it
+    /// may still be in the in-sync set, so its acknowledgement is required.
+    /// </summary>
     Dropping = 5,
 }

@@ -8,7 +8,10 @@ namespace Diststore.Core.Replication.Primary;
 /// <summary>A write that waits at the primary, with its one reply.</summary>
 /// <param name="transaction">The write.</param>
 /// <param name="instruments">Counts the reply.</param>
-/// <param name="expired">For the expiry sweep: the version to replace, if it is still the newest.</param>
+/// <param name="expired">
+/// Set only for a delete by the expiry sweep: the version of the expired entry. The key is deleted only if it still has
+/// that version.
+/// </param>
 internal sealed class WaitingWrite(Transaction transaction, NodeInstruments instruments, LogPosition? expired = null)
 {
     // RunContinuationsAsynchronously is not needed, because each continuation is queued to its scheduler anyway.
@@ -16,6 +19,10 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
 
     public Transaction Transaction => transaction;
 
+    /// <summary>
+    /// The version of the expired entry that this write deletes; <see langword="null"/> unless the write comes from the
+    /// expiry sweep.
+    /// </summary>
     public LogPosition? Expired => expired;
 
     public Task<WriteReply> Reply => _reply.Task;
@@ -32,10 +39,12 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     /// <summary>The outcome, which is sent once the batch is committed. Set once.</summary>
     public WriteEvaluation? Evaluation { get; set; }
 
-    /// <summary>The bytes that count against the queue's limit.</summary>
+    /// <summary>The size of the write, which counts against the limits of <see cref="WriteQueue"/>.</summary>
     public int SizeBytes { get; } = transaction.SizeBytes;
 
-    /// <summary>The key of its idempotency record; <see langword="null"/> if it has none.</summary>
+    /// <summary>
+    /// The key of the internal row that holds its idempotency record; <see langword="null"/> if it has none.
+    /// </summary>
     public string? RecordKey { get; } = RecordKeyOf(transaction.IdempotencyToken);
 
     /// <summary>The number of keys that its evaluation reads.</summary>
@@ -51,7 +60,8 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
                 yield return operation.Key;
             }
 
-            // A run has only a placeholder condition that never holds, so the key of that condition is not read.
+            // The only condition of a run never holds. It exists so that a node that cannot evaluate commands refuses
+            // the run. So the key of that condition need not be read.
             if (transaction.Commands is null)
             {
                 foreach (KeyCondition condition in transaction.Conditions)
@@ -95,8 +105,8 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     }
 
     /// <summary>
-    /// Replies that the write is not acknowledged, unless a reply was sent. If it is in the log, the outcome is
-    /// unknown.
+    /// Replies with <paramref name="outcome"/>, unless a reply was sent. If the write is in the log already, it may
+    /// still be committed, so the reply is <see cref="WriteOutcome.Unknown"/> instead.
     /// </summary>
     public Task<WriteReply> Refuse(WriteOutcome outcome, MasterView? view, string? detail = null)
     {
@@ -138,7 +148,9 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
 /// <param name="Version">
 /// The last version that it wrote, or the end of the log for a transaction without changes.
 /// </param>
-/// <param name="Wrote">Whether it has versions in the log. It may then be committed even if its reply is lost.</param>
+/// <param name="Wrote">
+/// True if it added entries to the log. It may then be committed even if it is never acknowledged.
+/// </param>
 /// <param name="Results">The outcome of each operation; null for a single write that returns no number.</param>
 /// <param name="Failed">The indexes of the conditions that do not hold.</param>
 /// <param name="Detail">A text for the caller.</param>
@@ -155,6 +167,7 @@ internal sealed record WriteEvaluation(
     RunResult? Run = null
 )
 {
+    /// <summary>True if the outcome is a success, which the primary acknowledges once the batch is committed.</summary>
     public bool IsAcknowledged =>
         Status is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
 }

@@ -14,11 +14,12 @@ namespace Diststore.Core.Replication.Primary;
 /// would cost both masters an fsync. Node scheduler only.
 /// </summary>
 /// <param name="context">The node's services.</param>
-/// <param name="primary">The role, which says whether the loop may order.</param>
+/// <param name="primary">The primary role, which says whether the loop may order and acknowledge writes.</param>
 /// <param name="onApplied">Called with each applied batch, before its writes are acknowledged.</param>
 internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action<Batch> onApplied)
 {
-    // This limit counts expired records too. NodeSettings.ShortIdempotencyMaxBytes limits the short-lived records.
+    // The maximum number of idempotency records in the store, including those that have expired and are not purged yet.
+    // Short-lived records do not count: they have a limit of their own, NodeSettings.ShortIdempotencyMaxBytes.
     private const long MaxIdempotencyRecords = 1_000_000;
 
     // If the loop has evaluated this long without waiting for the disk, it pauses, so that the node can answer pings.
@@ -27,8 +28,8 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
 
     private readonly WriteQueue _queue = new();
     private readonly AsyncCondition _changed = new();
-    private InFlightBatch? _current;
-    private TimeSpan _evaluationTime; // since the loop last waited
+    private InFlightBatch? _inFlight;
+    private TimeSpan _evaluationTime; // time spent on evaluating writes since the loop last waited
 
     /// <summary>The reasons why the loop refuses or delays writes: limits of the store, or a stalled batch.</summary>
     public PrimaryProblems Problems
@@ -52,7 +53,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
                 problems |= PrimaryProblems.IdempotencyFull;
             }
 
-            if (_current is { } current && context.Time.GetElapsedTime(current.BeganAt) > context.Settings.StallLimit)
+            if (_inFlight is { } batch && context.Time.GetElapsedTime(batch.BeganAt) > context.Settings.StallLimit)
             {
                 problems |= PrimaryProblems.Stalled;
             }
@@ -61,6 +62,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         }
     }
 
+    // Which limits of the store are reached now.
     private WriteLimits Limits
     {
         get
@@ -77,6 +79,9 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
                 state.ShortIdempotency.ExpiredThrough,
                 IsHalfFull: state.ShortIdempotencySize >= maxShortBytes / 2
             );
+
+            // Redis commands that add data are refused at 90 % of the quota. The last 10 % are reserved for HTTP
+            // writes.
             return new WriteLimits(
                 IsFull: state.LiveBytes >= quota,
                 idempotency,
@@ -121,7 +126,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             return write.Refuse(WriteOutcome.Busy, primary.View, "too many writes are waiting");
         }
 
-        if (_current is null)
+        if (_inFlight is null)
         {
             Wake();
         }
@@ -130,12 +135,12 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     }
 
     /// <summary>
-    /// Makes the loop check again: the other master has persisted more or is no longer required, or the view has
-    /// changed.
+    /// Wakes the loop, because something that it may be waiting for has happened: a write has arrived, the other master
+    /// has persisted more or is no longer required, or the view has changed.
     /// </summary>
     public void Wake()
     {
-        if (_current?.Trace is { } trace && IsPersistedByOther(primary.Log.Last))
+        if (_inFlight?.Trace is { } trace && IsPersistedByOther(primary.Log.Last))
         {
             trace.OnPersistedByOther();
         }
@@ -150,11 +155,11 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     {
         foreach (Batch batch in context.Store.State.Pending)
         {
-            _current = new InFlightBatch(Writes: [], context.Time.GetTimestamp());
+            _inFlight = new InFlightBatch(Writes: [], context.Time.GetTimestamp());
             await CommitAsync(batch);
         }
 
-        _current = null;
+        _inFlight = null;
         primary.SetReady();
         while (!primary.HasEnded)
         {
@@ -170,7 +175,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             }
             else
             {
-                List<WaitingWrite> writes = TakeAwaitedWrites();
+                List<WaitingWrite> writes = TakeBatchAndRefuseAbandoned();
                 if (writes.Count > 0)
                 {
                     await WriteBatchAsync(writes);
@@ -185,14 +190,14 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     /// </summary>
     public void FailAll(string reason, WriteOutcome outcome)
     {
-        Refuse([.. _queue.TakeAll(), .. _current?.Writes ?? []], outcome, reason);
-        _current = null;
+        Refuse([.. _queue.TakeAll(), .. _inFlight?.Writes ?? []], outcome, reason);
+        _inFlight = null;
         Wake();
     }
 
-    // Refuses the writes whose sender no longer waits. Otherwise clients that have left could occupy the primary for
-    // minutes.
-    private List<WaitingWrite> TakeAwaitedWrites()
+    // Takes the writes of the next batch from the queue. Refuses and omits those whose sender no longer waits for the
+    // reply. Otherwise the writes of clients that have left could occupy the primary for minutes.
+    private List<WaitingWrite> TakeBatchAndRefuseAbandoned()
     {
         List<WaitingWrite> writes = _queue.TakeBatch();
         long now = context.Time.GetTimestamp();
@@ -214,10 +219,10 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     private async Task WriteBatchAsync(List<WaitingWrite> writes)
     {
         Dictionary<string, KeyState> states;
-        int fitting;
+        int fittingCount;
         try
         {
-            (states, fitting) = await BatchPlanner.ReadAsync(context.Store, writes, context.Time.GetUtcNow());
+            (states, fittingCount) = await BatchPlanner.ReadAsync(context.Store, writes, context.Time.GetUtcNow());
         }
         catch (StoreFailedException)
         {
@@ -225,10 +230,12 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             throw;
         }
 
-        // The reads may wait for the disk, so this check comes after them. Nothing is awaited between it and the
-        // append.
+        // The role or the view may have changed while BatchPlanner waited for the disk, so the check comes only now. It
+        // stays valid until the batch is appended to the store, because nothing is awaited in between.
         if (!primary.CanAcknowledgeWrites)
         {
+            // If this node may still order writes, then too few masters are in sync, and no other node would accept the
+            // writes either. Otherwise NotPrimary makes the sender look for the current primary.
             WriteOutcome outcome = primary.MayOrder ? WriteOutcome.Unavailable : WriteOutcome.NotPrimary;
             Refuse(writes, outcome, primary.AcknowledgementRefusal);
             return;
@@ -245,38 +252,40 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         {
             History = primary.View.History,
         };
-        long began = context.Time.GetTimestamp();
-        int taken = 0;
-        while (taken < fitting && !builder.IsFull)
+        long evaluationBeganAt = context.Time.GetTimestamp();
+        int evaluatedCount = 0;
+        while (evaluatedCount < fittingCount && !builder.IsFull)
         {
-            writes[taken].Evaluation = builder.Evaluate(writes[taken]);
-            taken++;
+            writes[evaluatedCount].Evaluation = builder.Evaluate(writes[evaluatedCount]);
+            evaluatedCount++;
         }
 
-        _evaluationTime += context.Time.GetElapsedTime(began);
+        _evaluationTime += context.Time.GetElapsedTime(evaluationBeganAt);
 
-        // This must follow the check above. If the role had ended, writes in the queue would never get an answer.
-        _queue.PutBack(writes[taken..]);
-        writes = writes[..taken];
+        // The writes that did not fit return to the queue. This is safe only because CanAcknowledgeWrites has just
+        // shown that the role has not ended: after its end, nothing would take them from the queue and answer them.
+        _queue.PutBack(writes[evaluatedCount..]);
+        writes = writes[..evaluatedCount];
         Batch? batch = builder.ToBatch();
         if (batch is null)
         {
-            // No batch is replicated, so the other master must confirm separately that this node is the primary.
+            // The writes changed nothing, so there is no batch. The other master normally confirms that this node is
+            // still the primary by accepting the batch. Now it must be asked separately.
             context.RunInBackground(VerifyAndAnswerAsync(writes));
             return;
         }
 
-        _current = new InFlightBatch(writes, context.Time.GetTimestamp(), BatchTrace.Start(context, writes));
+        _inFlight = new InFlightBatch(writes, context.Time.GetTimestamp(), BatchTrace.Start(context, writes));
         _evaluationTime = TimeSpan.Zero;
         await PersistAsync(batch);
         await CommitAsync(batch);
-        if (_current is null)
+        if (_inFlight is null)
         {
             return; // FailAll has answered the writes
         }
 
-        _current = null;
-        Answer(writes);
+        _inFlight = null;
+        AnswerIfAcknowledgeable(writes);
     }
 
     private async Task PersistAsync(Batch batch)
@@ -288,13 +297,15 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         AppendResult result = await append;
         if (result.Status != AppendStatus.Persisted)
         {
-            // The batch was queued before any higher epoch, so the store should have accepted it.
+            // The store runs its operations in order, and it received this append before this node adopted any newer
+            // view. So it cannot have refused the batch for an old epoch, and the refusal means that the store is
+            // faulty.
             throw new StoreFailedException(
                 $"the store refused a batch of this primary: {result.Status} at {result.Last}"
             );
         }
 
-        _current?.Trace?.OnPersisted();
+        _inFlight?.Trace?.OnPersisted();
     }
 
     // Waits until the required acknowledger has persisted a batch that this store has. Then applies the batch.
@@ -318,19 +329,20 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
 
         if (!primary.HasEnded)
         {
-            _current?.Trace?.End(primary.OtherMaster.RequiredAcknowledger?.Name);
+            _inFlight?.Trace?.End(primary.OtherMaster.RequiredAcknowledger?.Name);
             primary.Log.Trim(batch.Last.Sequence);
             onApplied(batch);
         }
     }
 
+    // Also true if there is no required acknowledger, because the acknowledged sequence is long.MaxValue then.
     private bool IsPersistedByOther(LogPosition position) => primary.OtherMaster.Acknowledged >= position.Sequence;
 
     private async Task VerifyAndAnswerAsync(List<WaitingWrite> writes)
     {
         if (await primary.Verifier.VerifyAsync())
         {
-            Answer(writes);
+            AnswerIfAcknowledgeable(writes);
         }
         else
         {
@@ -338,7 +350,9 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         }
     }
 
-    private void Answer(List<WaitingWrite> writes)
+    // Sends each write its evaluated outcome. Refuses the writes instead if the view has meanwhile become contested, or
+    // too few masters are in sync.
+    private void AnswerIfAcknowledgeable(List<WaitingWrite> writes)
     {
         if (primary.AcknowledgementRefusal is { } refusal)
         {

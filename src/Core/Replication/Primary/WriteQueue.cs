@@ -2,7 +2,10 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Replication.Primary;
 
-/// <summary>Writes that wait to be ordered, in two queues: short writes and long ones. Node scheduler only.</summary>
+/// <summary>
+/// Writes that wait to be ordered, in two queues: short writes, and long ones, which have more than
+/// <see cref="Write.LongWriteBytes"/> bytes. Node scheduler only.
+/// </summary>
 /// <remarks>
 /// A batch takes short writes first, then the long ones that still fit. If no long write fits, the next batch begins
 /// with one. So a short write waits for at most one long write, and long writes do not starve.
@@ -24,27 +27,33 @@ internal sealed class WriteQueue
     /// <summary>The maximum number of keys that one batch reads. Only its first write may exceed it.</summary>
     public const int MaxBatchKeys = 1024;
 
-    private readonly Queue<WaitingWrite> _putBack = new(); // these form the next batch; the limits do not count them
-    private readonly Queue<WaitingWrite> _short = new();
-    private readonly Queue<WaitingWrite> _long = new();
+    // Writes that were taken for a batch and did not fit into it. They alone form the next batch. They do not count
+    // against MaxWrites and MaxBytes.
+    private readonly Queue<WaitingWrite> _putBack = new();
+
+    private readonly Queue<WaitingWrite> _shortWrites = new();
+    private readonly Queue<WaitingWrite> _longWrites = new();
     private long _shortBytes;
     private long _longBytes;
-    private bool _longIsNext;
+    private bool _nextBatchBeginsWithLong;
 
     /// <summary>True if no write is waiting.</summary>
-    public bool IsEmpty => _putBack.Count + _short.Count + _long.Count == 0;
+    public bool IsEmpty => _putBack.Count + _shortWrites.Count + _longWrites.Count == 0;
 
     /// <summary>Adds a write. Returns false if the queue is full.</summary>
     public bool TryAdd(WaitingWrite write)
     {
-        if (_short.Count + _long.Count >= MaxWrites || _shortBytes + _longBytes + write.SizeBytes > MaxBytes)
+        if (
+            _shortWrites.Count + _longWrites.Count >= MaxWrites
+            || _shortBytes + _longBytes + write.SizeBytes > MaxBytes
+        )
         {
             return false;
         }
 
         if (write.SizeBytes <= Write.LongWriteBytes)
         {
-            _short.Enqueue(write);
+            _shortWrites.Enqueue(write);
             _shortBytes += write.SizeBytes;
             return true;
         }
@@ -54,7 +63,7 @@ internal sealed class WriteQueue
             return false;
         }
 
-        _long.Enqueue(write);
+        _longWrites.Enqueue(write);
         _longBytes += write.SizeBytes;
         return true;
     }
@@ -79,25 +88,25 @@ internal sealed class WriteQueue
         }
 
         var size = new BatchSize();
-        int longWrites = 0;
-        if (_longIsNext || _short.Count == 0)
+        int longWritesTaken = 0;
+        if (_nextBatchBeginsWithLong || _shortWrites.Count == 0)
         {
-            longWrites += Take(_long, ref _longBytes, batch, ref size, maxWrites: 1);
+            longWritesTaken += MoveToBatch(_longWrites, ref _longBytes, batch, ref size, maxWrites: 1);
         }
 
-        Take(_short, ref _shortBytes, batch, ref size);
-        longWrites += Take(_long, ref _longBytes, batch, ref size);
-        _longIsNext = longWrites == 0 && _long.Count > 0;
+        MoveToBatch(_shortWrites, ref _shortBytes, batch, ref size);
+        longWritesTaken += MoveToBatch(_longWrites, ref _longBytes, batch, ref size);
+        _nextBatchBeginsWithLong = longWritesTaken == 0 && _longWrites.Count > 0;
         return batch;
     }
 
     /// <summary>Removes and returns all writes.</summary>
     public IReadOnlyList<WaitingWrite> TakeAll()
     {
-        WaitingWrite[] all = [.. _putBack, .. _short, .. _long];
+        WaitingWrite[] all = [.. _putBack, .. _shortWrites, .. _longWrites];
         _putBack.Clear();
-        _short.Clear();
-        _long.Clear();
+        _shortWrites.Clear();
+        _longWrites.Clear();
         _shortBytes = 0;
         _longBytes = 0;
         return all;
@@ -105,7 +114,7 @@ internal sealed class WriteQueue
 
     // Moves writes from a queue to the batch while they fit, and returns their number. A batch's first write always
     // fits.
-    private static int Take(
+    private static int MoveToBatch(
         Queue<WaitingWrite> queue,
         ref long queueBytes,
         List<WaitingWrite> batch,

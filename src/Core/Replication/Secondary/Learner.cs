@@ -8,26 +8,29 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication.Secondary;
 
 /// <summary>
-/// Syncs a new master under one view: it pulls pages from the primary until it is fully synced, then receives new
-/// batches. The next view adds it to the in-sync set or replaces it. Node scheduler only.
+/// Syncs this node as the learner of one view: it pulls pages from the primary until it is fully synced. Then the
+/// primary streams new batches to it. The next view adds it to the in-sync set or replaces it. Node scheduler only.
 /// </summary>
 internal sealed class Learner(NodeContext context, RoleManager roleManager, MasterView view)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
 
-    private readonly RetryLog _restarts = new();
+    // Keeps a sync that starts again and again from filling the text log. Each start counts as a failure until the
+    // stream begins.
+    private readonly RetryLog _syncStarts = new();
     private readonly long _startedAt = context.Time.GetTimestamp();
 
-    // Sent to the primary, so that it can ignore a late request of an earlier attempt.
+    // The number of the current attempt to sync. It is sent to the primary, so that the primary can ignore a late
+    // request of an earlier attempt.
     private long _attempt;
 
-    private long _pagesTaken;
+    private long _pagesFetched;
     private long _changesThrough; // the sequence through which changes were pulled
     private bool _wasFullySynced;
     private bool _isFullSync;
 
     /// <summary>The progress under this view, across all attempts.</summary>
-    public LearnerReport Report => new(_pagesTaken, _wasFullySynced, _isFullSync, IsStreaming);
+    public LearnerReport Report => new(_pagesFetched, _wasFullySynced, _isFullSync, IsStreaming);
 
     /// <summary>
     /// The same progress in numbers, for operators. Thread-safe, but the numbers are not read atomically.
@@ -43,6 +46,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     /// <summary>The number of entries and tombstones received from the primary's store.</summary>
     public long EntriesTaken { get; private set; }
 
+    // True while this learner should go on: its view is still the newest, and the node is not stopping.
     private bool IsWanted =>
         roleManager.Learner == this && roleManager.Views.IsNewest(view) && !context.Stopping.IsCancellationRequested;
 
@@ -76,7 +80,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         StoreState state = context.Store.State;
         _attempt++;
         var request = new SyncStartRequest(view, context.Self, state.History, state.SyncPosition, _attempt);
-        SyncStartReply? reply = await AskAsync(primary => primary.StartSyncAsync(request));
+        SyncStartReply? reply = await CallPrimaryAsync(primary => primary.StartSyncAsync(request));
         if (reply is null || reply.Kind == SyncKind.Refused)
         {
             AdoptIfAny(reply?.View);
@@ -84,7 +88,10 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         }
 
         _isFullSync = reply.Kind == SyncKind.Full;
-        bool shouldLog = _restarts.OnFailure($"{reply.Kind}"); // false if the last attempt was of the same kind
+
+        // Nothing has failed here: OnFailure only returns whether the kind of sync differs from that of the last
+        // attempt.
+        bool shouldLog = _syncStarts.OnFailure($"{reply.Kind}");
         if (shouldLog)
         {
             context.Log.Syncing(view.Primary, reply.Kind, state.SyncPosition);
@@ -136,7 +143,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
                 return null;
             }
 
-            _pagesTaken++;
+            _pagesFetched++;
             EntriesTaken += page.Entries.Length;
             context.Instruments.Synced(SyncKind.Full, page.Entries.Length);
             if (!page.HasMore)
@@ -148,7 +155,9 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         return null;
     }
 
-    // The store removes the keys that the page lacks. If there are many, that takes several calls.
+    // Writes a page of a full sync. The store also removes its own keys in the page's range that the page lacks. If
+    // there are many, it reports Partial and must be called again. The yield lets other work of the node run in
+    // between.
     private async Task<bool> WritePageAsync(string? after, KeyPage page)
     {
         PageOutcome outcome = PageOutcome.Partial;
@@ -161,6 +170,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         return outcome == PageOutcome.Written;
     }
 
+    // Pulls the changes after a sequence. Returns true once it has caught up, and false if the sync must start again.
     private async Task<bool> PullChangesAsync(long since)
     {
         _changesThrough = since;
@@ -178,7 +188,8 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
 
             if (reply.IsCompacted)
             {
-                // The primary has dropped tombstones that this node misses, so only a full sync helps.
+                // The primary has purged tombstones that this node has not received, so only a full sync helps. The
+                // store is prepared for it now, so that the next attempt is a full sync.
                 await context.Store.StartSyncAsync(view.Epoch, SyncKind.Full, view.History);
                 return false;
             }
@@ -199,7 +210,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
                 return false;
             }
 
-            _pagesTaken++;
+            _pagesFetched++;
             EntriesTaken += page.Entries.Length;
             _changesThrough = page.Through;
             context.Instruments.Synced(SyncKind.Changes, page.Entries.Length);
@@ -215,13 +226,15 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         return false;
     }
 
-    // Receives new batches until the primary stops sending them or a newer view is known.
+    // Asks the primary to stream new batches, which ReplicationHandler receives. Then waits until the primary stops
+    // sending them or a newer view is known.
     private async Task StreamAsync(LogPosition applied)
     {
-        // The first batches may arrive before the reply.
+        // Set before the call, because the first batches may arrive before the primary's reply, and would be refused
+        // otherwise.
         IsStreaming = true;
         var request = new StreamRequest(view, context.Self, applied, _attempt);
-        MasterReply? reply = await AskAsync(primary => primary.StartStreamAsync(request));
+        MasterReply? reply = await CallPrimaryAsync(primary => primary.StartStreamAsync(request));
         if (reply is not { Granted: true })
         {
             AdoptIfAny(reply?.View);
@@ -230,7 +243,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
 
         context.Log.Synced(view.Primary, applied);
         roleManager.Scrubber.Request(); // no scrub has checked the synced data yet
-        _restarts.OnSuccess();
+        _syncStarts.OnSuccess();
         while (IsWanted)
         {
             await context.Delay(context.Settings.ReplyTimeout);
@@ -239,7 +252,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
                 return;
             }
 
-            MasterReply? check = await AskAsync(primary => primary.CheckStreamAsync(request));
+            MasterReply? check = await CallPrimaryAsync(primary => primary.CheckStreamAsync(request));
             if (check is { Granted: false })
             {
                 AdoptIfAny(check.View);
@@ -251,14 +264,14 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     private Task<SyncPageReply?> RequestPageAsync(SyncCursor? cursor)
     {
         var request = new SyncPageRequest(view, context.Self, cursor?.After, cursor?.FirstSequence ?? 0);
-        return AskAsync(primary => primary.ReadPageAsync(request));
+        return CallPrimaryAsync(primary => primary.ReadPageAsync(request));
     }
 
     private Task<SyncChangesReply?> RequestChangesAsync(long since) =>
-        AskAsync(primary => primary.ReadSyncChangesAsync(new SyncChangesRequest(view, context.Self, since)));
+        CallPrimaryAsync(primary => primary.ReadSyncChangesAsync(new SyncChangesRequest(view, context.Self, since)));
 
     // Calls the primary without a relay, because a learner that the primary cannot reach must not join the in-sync set.
-    private Task<T?> AskAsync<T>(Func<IPeer, Task<T>> call)
+    private Task<T?> CallPrimaryAsync<T>(Func<IPeer, Task<T>> call)
         where T : class =>
         context.CallAsync(
             view.Primary.Name,

@@ -22,20 +22,22 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     {
         if (!await AdoptAndCheckAsync(request.View, request.To) || !AcceptsBatches())
         {
-            return RefusedBatch();
+            return Refusal();
         }
 
+        // A request without a batch only brings the committed position. The reply repeats that position as persisted.
         if (request.Batch is null)
         {
             context.RunInBackground(ApplyAsync(request.View, request.Commit, request.Digest));
             return new ReplicateReply(request.Commit);
         }
 
-        // The append is queued first, so that the reply does not wait until the earlier batches are applied.
+        // The store runs its operations in order. It gets the append first, so that the reply does not wait until the
+        // earlier batches are applied.
         ValueTask<AppendResult> append = context.Store.AppendAsync(request.View.Epoch, request.Batch);
         context.RunInBackground(ApplyAsync(request.View, request.Commit, request.Digest));
         AppendResult result = await append;
-        return result.Status == AppendStatus.Persisted ? new ReplicateReply(request.Batch.Last) : RefusedBatch();
+        return result.Status == AppendStatus.Persisted ? new ReplicateReply(request.Batch.Last) : Refusal();
     }
 
     /// <summary>Drops pending batches that are not in the primary's log, and returns the end of this log.</summary>
@@ -43,16 +45,17 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     {
         if (!await AdoptAndCheckAsync(request.View, request.To) || roleManager.Role != NodeRole.Secondary)
         {
-            return RefusedBatch();
+            return Refusal();
         }
 
         bool isAligned = await context.Store.AlignAsync(request.View.Epoch, request.Epochs, request.End);
-        return isAligned ? new ReplicateReply(context.Store.State.Last) : RefusedBatch();
+        return isAligned ? new ReplicateReply(context.Store.State.Last) : Refusal();
     }
 
     /// <summary>
-    /// Applies the log through an acknowledged write of this node's own client, which may read it next. Otherwise this
-    /// node would learn only with the next batch that the write is committed.
+    /// Called when the primary has acknowledged a write that a client sent through this node. Applies the log through
+    /// that write, because the client may read it here next. Otherwise this node would learn only with the next batch
+    /// that the write is committed.
     /// </summary>
     public Task OnAcknowledgedAsync(LogPosition write)
     {
@@ -77,11 +80,15 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     }
 
     /// <summary>
-    /// Applies what the primary's reply to a poll shows as committed. This master's data is then current as of the time
-    /// at which the poll was <paramref name="sent"/>, less the age in the reply. Returns <see langword="false"/> if the
-    /// reply is of another epoch, or if this store lacks committed batches.
+    /// Applies what the primary's reply to a poll for invalidations shows as committed. This master's data is then
+    /// current as of the time at which the poll was sent, less the age in the reply. Returns <see langword="false"/> if
+    /// the reply is of another epoch, or if this store lacks committed batches.
     /// </summary>
-    public async Task<bool> OnInvalidationsAsync(MasterView view, InvalidationReply reply, FreshnessTimestamp sent)
+    public async Task<bool> OnInvalidationsAsync(
+        MasterView view,
+        InvalidationReply reply,
+        FreshnessTimestamp pollSentAt
+    )
     {
         if (reply.View?.Epoch != view.Epoch)
         {
@@ -95,9 +102,9 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         if (isCurrent)
         {
             roleManager.ExtendChangesTo(committed);
-            FreshnessTimestamp currentAsOf = sent.Minus(reply.Page.Age, context.Time);
+            FreshnessTimestamp currentAsOf = pollSentAt.Minus(reply.Page.Age, context.Time);
             PrimaryClockEstimate? estimate = reply.PrimaryClock is { } clock
-                ? new PrimaryClockEstimate(clock, sent)
+                ? new PrimaryClockEstimate(clock, pollSentAt)
                 : null;
             roleManager.SetFreshAsOf(currentAsOf, estimate);
         }
@@ -105,10 +112,11 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         return isCurrent;
     }
 
-    // Returns whether the request is for this incarnation and of the newest epoch.
-    private async Task<bool> AdoptAndCheckAsync(MasterView view, MasterId to)
+    // Adopts the primary's view if it is newer. Returns true if the request is addressed to this incarnation, and its
+    // view is the newest that this node knows.
+    private async Task<bool> AdoptAndCheckAsync(MasterView view, MasterId addressee)
     {
-        if (to != context.Self)
+        if (addressee != context.Self)
         {
             return false;
         }
@@ -120,14 +128,16 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     private bool AcceptsBatches() =>
         context.Store.State.IsFullySynced && (roleManager.Role == NodeRole.Secondary || roleManager.IsStreaming);
 
-    // Calls run one after the other. So when one completes, RoleManager.Changes has every batch that the store applied.
+    // Applies the log up to the committed position. Calls run one after the other. So when one completes, every batch
+    // that the store has applied was also added to the recent changes (RoleManager.Changes).
     private Task ApplyAsync(MasterView view, LogPosition commit, AppliedDigest digest = default)
     {
         _applying = ApplyAfterAsync(_applying, view, commit, digest);
         return _applying;
     }
 
-    // Ignores the committed position of another epoch, because it may belong to another log.
+    // Waits for the previous call, and then applies. Does nothing if this node has entered another view meanwhile,
+    // because a committed position of another epoch may belong to another log.
     private async Task ApplyAfterAsync(Task previous, MasterView view, LogPosition commit, AppliedDigest digest)
     {
         await previous.ConfigureAwait(
@@ -157,5 +167,5 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         roleManager.Scrubber.Compare(digest, state);
     }
 
-    private ReplicateReply RefusedBatch() => new(Persisted: null, roleManager.Views.Newest);
+    private ReplicateReply Refusal() => new(Persisted: null, roleManager.Views.Newest);
 }

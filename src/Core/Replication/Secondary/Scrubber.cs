@@ -7,9 +7,10 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication.Secondary;
 
 /// <summary>
-/// Scrubs this node's store in the background, and compares its digest with the primary's. Once another master is known
-/// to be intact, this node gives up its store if that is damaged, and deletes its damaged quarantined stores. Node
-/// scheduler only, except for members that are marked as thread-safe.
+/// Scrubs this node's store in the background, and compares its digest with the primary's. A pass is one scrub of the
+/// whole store, in many short steps. Once another master is known to be intact, this node does two things: it
+/// quarantines its current store if that is damaged, and it deletes stores that were quarantined earlier as damaged.
+/// Node scheduler only, except for members that are marked as thread-safe.
 /// </summary>
 internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
 {
@@ -19,7 +20,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     // The minimum pause between two steps. Steps in a small store are so short that they would wake the process often.
     private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(100);
 
-    // The time between two passes. It is short enough to find damage before the other master is likely damaged too.
+    // The time between two passes. It is short enough that damage is likely found while the other master is intact.
     private static readonly TimeSpan Period = TimeSpan.FromDays(1);
 
     // The time between two checks for due work. The first pass also waits this long, because a new process needs the
@@ -29,7 +30,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     private bool _isRequested;
 
     // The applied position at which this node first found itself in sync while it had a damaged quarantined store.
-    private LogPosition? _inSyncAt;
+    private LogPosition? _inSyncSince;
     private volatile Pass? _lastPass;
     private volatile bool _differsFromPrimary;
 
@@ -102,19 +103,19 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     /// Compares the primary's digest with this store's, if both are of the same position. After a difference, both
     /// masters scrub their stores.
     /// </summary>
-    public void Compare(AppliedDigest primary, StoreState own)
+    public void Compare(AppliedDigest primaryDigest, StoreState ownState)
     {
-        AppliedDigest mine = own.AppliedDigest;
-        if (primary.Position != mine.Position || mine.Position == LogPosition.Zero)
+        AppliedDigest ownDigest = ownState.AppliedDigest;
+        if (primaryDigest.Position != ownDigest.Position || ownDigest.Position == LogPosition.Zero)
         {
             return;
         }
 
         bool differedBefore = _differsFromPrimary;
-        _differsFromPrimary = primary.Digest != mine.Digest;
+        _differsFromPrimary = primaryDigest.Digest != ownDigest.Digest;
         if (_differsFromPrimary && !differedBefore && roleManager.Views.Active is { } view)
         {
-            context.Log.Differs(view.Primary.Name, mine.Position);
+            context.Log.Differs(view.Primary.Name, ownDigest.Position);
             context.Events.Differs(view.Primary.Name);
             Request();
             context.RunInBackground(
@@ -133,6 +134,8 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
             long startedAt = time.GetTimestamp();
             result = await store.ScrubAsync(isFirstStep);
             isFirstStep = false;
+
+            // The step takes CpuShare of the time, and the pause the rest: at 1 %, the pause is 99 times as long.
             TimeSpan pause = time.GetElapsedTime(startedAt) * ((1 / CpuShare) - 1);
             await delay(pause > MinPause ? pause : MinPause);
         }
@@ -140,11 +143,12 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         return result;
     }
 
-    // If the last pass found a difference, this node gives up its store as soon as another master is intact.
+    // Waits until the next pass is due or requested. Meanwhile it deletes damaged quarantined stores that are no longer
+    // needed. If the last pass found a difference, it gives up the current store as soon as another master is intact.
     private async Task WaitForNextPassAsync(string? difference)
     {
-        long passedAt = context.Time.GetTimestamp();
-        while (!_isRequested && context.Time.GetElapsedTime(passedAt) < Period)
+        long passEndedAt = context.Time.GetTimestamp();
+        while (!_isRequested && context.Time.GetElapsedTime(passEndedAt) < Period)
         {
             if (difference is not null && await FindIntactMasterAsync() is { } master)
             {
@@ -156,8 +160,9 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         }
     }
 
-    // A damaged quarantined store is needed until this node is in sync again, and a later pass has found another master
-    // intact. A store of another history stays: after a forced election, the masters may lack some of its data.
+    // Deletes the damaged quarantined stores once they are no longer needed: this node is in sync again, and since then
+    // another master has scrubbed its own store and found it intact. A store of another history stays, because after a
+    // forced election the masters may lack some of its data.
     private async Task DeleteDamagedStoresAsync()
     {
         Guid history = context.Store.State.History;
@@ -170,12 +175,12 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
 
         if (damaged.Length == 0 || roleManager.Role is not (NodeRole.Primary or NodeRole.Secondary))
         {
-            _inSyncAt = null;
+            _inSyncSince = null;
             return;
         }
 
-        _inSyncAt ??= context.Store.State.Applied;
-        if (await FindIntactMasterAsync(_inSyncAt.Value) is { } master)
+        _inSyncSince ??= context.Store.State.Applied;
+        if (await FindIntactMasterAsync(_inSyncSince.Value) is { } master)
         {
             foreach (QuarantinedStore store in damaged)
             {
@@ -215,7 +220,8 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         return null;
     }
 
-    // The node starts again without this data, and syncs from the other master. A primary hands over its role first.
+    // Quarantines the store: the node starts again without its data, and syncs from the intact master. A primary hands
+    // over its role first.
     private async Task GiveUpStoreAsync(string difference, MasterId intact)
     {
         if (roleManager.Primary is { } primary)

@@ -68,6 +68,7 @@ public static class ClusterKey
             return IdentityOf(keys[0], PeerRole.Gateway, name);
         }
 
+        // The value has no valid cluster keys, so it must have gateway keys. TryParse has split it although it failed.
         PeerIdentity?[] identities = [.. keys.Select(ParseGatewayKey)];
         bool isValid = keys.Count <= MaxKeys && !identities.Contains(null);
         return isValid ? identities[0] : null;
@@ -88,7 +89,9 @@ public static class ClusterKey
     public static PeerIdentity IdentityOf(string clusterKey, PeerRole role, string name) =>
         new(role, name, Derive(clusterKey, role, name));
 
-    /// <summary>Returns the key of a role and name.</summary>
+    /// <summary>
+    /// Derives the key for a handshake. All nodes have the same one; a gateway's key depends on its name.
+    /// </summary>
     internal static byte[] Derive(string clusterKey, PeerRole role, string name) =>
         HKDF.DeriveKey(
             HashAlgorithmName.SHA256,
@@ -103,6 +106,7 @@ public static class ClusterKey
         return $"{GatewayPrefix}:{name}:{Base64Url.EncodeToString(key)}";
     }
 
+    // Parses "gateway:NAME:KEY", with the key in Base64Url. Returns null for any other text.
     private static PeerIdentity? ParseGatewayKey(string text)
     {
         string[] parts = text.Split(':');

@@ -15,7 +15,7 @@ namespace Diststore.Server.Connections.Cluster;
 /// </summary>
 internal static class ClusterTls
 {
-    private const byte ClientHello = 0x16; // the type of the first record, RFC 8446, section 5.1
+    private const byte TlsHandshakeRecordType = 0x16; // the first byte of a TLS connection (RFC 8446, section 5.1)
 
     private static readonly Lazy<SslStreamCertificateContext> Certificate = new(CreateCertificate);
 
@@ -43,9 +43,9 @@ internal static class ClusterTls
                 LocalCertificate = certificate.TargetCertificate,
                 RemoteCertificateMode = RemoteCertificateMode.NoCertificate,
                 HandshakeTimeout = ConnectionGuard.Timeout,
-                OnAuthenticateAsServer = (_, wrapped) =>
+                OnAuthenticateAsServer = (_, orleansOptions) =>
                 {
-                    var options = (SslServerAuthenticationOptions)wrapped.SslServerAuthenticationOptions;
+                    var options = (SslServerAuthenticationOptions)orleansOptions.SslServerAuthenticationOptions;
                     options.ServerCertificateSelectionCallback = null;
                     options.ServerCertificateContext = certificate;
                     options.AllowTlsResume = false; // a resumed session would not prove the certificate
@@ -61,12 +61,13 @@ internal static class ClusterTls
             {
                 RemoteCertificateMode = RemoteCertificateMode.NoCertificate,
                 HandshakeTimeout = ConnectionGuard.Timeout,
-                OnAuthenticateAsClient = static (_, wrapped) =>
+                OnAuthenticateAsClient = static (_, orleansOptions) =>
                 {
-                    var options = (SslClientAuthenticationOptions)wrapped.SslClientAuthenticationOptions;
+                    var options = (SslClientAuthenticationOptions)orleansOptions.SslClientAuthenticationOptions;
                     options.TargetHost = "";
                     options.AllowTlsResume = false;
                     options.CertificateChainPolicy = TlsHandshakes.OfflinePolicy();
+                    // Any certificate is accepted here. The Handshake then proves that it belongs to the cluster.
                     options.RemoteCertificateValidationCallback = static (_, certificate, _, _) =>
                         certificate is not null;
                 },
@@ -76,8 +77,8 @@ internal static class ClusterTls
     private static async Task RequireTlsAsync(PipeReader reader, CancellationToken cancellationToken)
     {
         ReadResult read = await reader.ReadAsync(cancellationToken);
-        bool isTls = !read.Buffer.IsEmpty && read.Buffer.FirstSpan[0] == ClientHello;
-        reader.AdvanceTo(read.Buffer.Start);
+        bool isTls = !read.Buffer.IsEmpty && read.Buffer.FirstSpan[0] == TlsHandshakeRecordType;
+        reader.AdvanceTo(read.Buffer.Start); // consumes nothing, so TLS gets the same bytes
         if (!isTls)
         {
             throw new HandshakeException(Handshake.NoHello);

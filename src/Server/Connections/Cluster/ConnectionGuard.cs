@@ -8,7 +8,8 @@ namespace Diststore.Server.Connections.Cluster;
 
 /// <summary>
 /// Requires <see cref="ClusterTls"/> and then the <see cref="Handshake"/> on connections inside the cluster, before any
-/// other byte is read. Logs each problem of an address once a minute, up to five problems. Thread-safe.
+/// other byte is read. Logs the same problem of the same address at most once a minute, and at most five different
+/// problems of an address in that time. Thread-safe.
 /// </summary>
 public sealed partial class ConnectionGuard
 {
@@ -16,25 +17,27 @@ public sealed partial class ConnectionGuard
     public const string MeterName = "Diststore.Connections";
 
     /// <summary>
-    /// The maximum number of unfinished handshakes of clients. Beyond it, the oldest one of the busiest address is
-    /// aborted.
+    /// The maximum number of unfinished handshakes of clients. Beyond it, the address with the most of them loses its
+    /// oldest one.
     /// </summary>
     public const int MaxPending = 1000;
 
-    /// <summary>The maximum duration of a handshake. Orleans allows 5 s to open a connection.</summary>
+    /// <summary>
+    /// The maximum duration of a handshake. It must be below the 5 s that Orleans allows to open a connection.
+    /// </summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(3);
 
-    private const int MaxLinesPerPeriod = 1000; // further problems are only counted
-    private const int MaxLinesPerAddress = 5; // a problem can contain the peer's own text, which it can vary
+    private const int MaxLinesPerPeriod = 1000; // for all addresses together; further problems are not logged
+    private const int MaxLinesPerAddress = 5; // otherwise a peer could fill the log by varying a problem's text
     private static readonly TimeSpan LogPeriod = TimeSpan.FromMinutes(1);
 
     private readonly string _clusterId;
     private readonly TimeProvider _time;
     private readonly ILogger<ConnectionGuard> _logger;
-    private readonly Counter<long>? _refused;
+    private readonly Counter<long>? _refusedCounter;
     private readonly EventRecorder? _events;
     private readonly Lock _lock = new();
-    private readonly List<OpeningConnection> _pending = []; // of clients, oldest first; guarded by _lock
+    private readonly List<OpeningConnection> _pending = []; // clients in a handshake, oldest first; guarded by _lock
 
     // The timestamp at which each problem was logged. Guarded by _lock.
     private readonly Dictionary<PeerProblem, long> _logged = [];
@@ -57,13 +60,17 @@ public sealed partial class ConnectionGuard
         _time = time;
         _logger = logger;
         _events = events;
-        _refused = meter?.CreateCounter<long>(
+        _refusedCounter = meter?.CreateCounter<long>(
             "diststore.connections.refused",
             description: "Connections without a valid handshake."
         );
     }
 
     /// <summary>Requires TLS and the handshake from clients that connect to a port.</summary>
+    /// <remarks>
+    /// Adds three layers. The outer one limits the time and reports failures, the middle one is TLS, and the inner one
+    /// runs the handshake. <see cref="Connect"/> does the same for the other end.
+    /// </remarks>
     public void Accept(IConnectionBuilder builder, ClusterPort port, IReadOnlyList<string> clusterKeys)
     {
         ArgumentNullException.ThrowIfNull(builder);
@@ -73,7 +80,7 @@ public sealed partial class ConnectionGuard
                 string? problem = await ServeAsync(connection, next, onOpening: AddPending);
                 if (problem is not null)
                 {
-                    _refused?.Add(1, new KeyValuePair<string, object?>("port", port.ToString()));
+                    _refusedCounter?.Add(1, new KeyValuePair<string, object?>("port", port.ToString()));
                     IPAddress address = AddressOf(connection);
                     if (TryMarkLogged(address, problem))
                     {
@@ -128,8 +135,8 @@ public sealed partial class ConnectionGuard
             async connection =>
             {
                 OpeningConnection opening = OpeningConnection.Of(connection);
-                byte[] context = Handshake.Context(_clusterId, ClusterTls.ServerHash(connection));
-                await Handshake.ConnectAsync(connection.Transport, port, identity, context, opening.Timeout);
+                byte[] transcriptEnd = Handshake.Context(_clusterId, ClusterTls.ServerHash(connection));
+                await Handshake.ConnectAsync(connection.Transport, port, identity, transcriptEnd, opening.Timeout);
                 Complete(opening);
                 await next(connection);
             }

@@ -6,7 +6,9 @@ using System.Text;
 
 namespace Diststore.Server.Connections.Cluster;
 
-/// <summary>A port for connections inside the cluster. A hello for one port does not open another.</summary>
+/// <summary>
+/// A port for connections inside the cluster. A handshake names its port, and is not valid for another.
+/// </summary>
 public enum ClusterPort
 {
     /// <summary>The port for calls between nodes.</summary>
@@ -26,15 +28,16 @@ public sealed class HandshakeException(string message, Exception? inner = null) 
 
 /// <summary>
 /// The handshake at the start of each connection inside the cluster. Both ends prove that they have the key of the
-/// opening process. It runs inside <see cref="ClusterTls"/>, which protects the bytes that follow.
+/// client. It runs inside <see cref="ClusterTls"/>, which protects the bytes that follow.
 /// <code>
 /// client: "DSC1" length port role name nonce HMAC(K, "hello" + all of these)
 /// server: nonce HMAC(K, "server" + T)
 /// client: HMAC(K, "client" + T)
 /// </code>
-/// K is the key, and T the transcript: the hello, the server's nonce, the cluster's name, and the hash of the server's
-/// certificate. So a process in the middle fails, because it has another certificate. A client without the key gets no
-/// reply.
+/// The client is the process that opens the connection, and its first message is the "hello". K is the key for its role
+/// and name, which the server derives from the cluster key. T is the transcript: the hello, the server's nonce, the
+/// cluster's name, and the hash of the server's certificate. So a process in the middle fails, because it has another
+/// certificate. A client without the key gets no reply.
 /// </summary>
 internal static class Handshake
 {
@@ -55,7 +58,7 @@ internal static class Handshake
         IDuplexPipe transport,
         ClusterPort port,
         PeerIdentity identity,
-        ReadOnlyMemory<byte> context,
+        ReadOnlyMemory<byte> transcriptEnd,
         CancellationToken cancellationToken
     )
     {
@@ -63,15 +66,15 @@ internal static class Handshake
         byte[] hello = CreateHello(port, identity);
         await WriteAsync(transport.Output, hello, cancellationToken);
         byte[] reply = await ReadAsync(transport.Input, NonceBytes + HashBytes, NoReply, cancellationToken);
-        byte[] transcript = [.. hello, .. reply.AsSpan(0, NonceBytes), .. context.Span];
-        if (!IsMac(identity.Key, "server"u8, transcript, reply.AsSpan(NonceBytes)))
+        byte[] transcript = [.. hello, .. reply.AsSpan(0, NonceBytes), .. transcriptEnd.Span];
+        if (!IsValidMac(identity.Key, "server"u8, transcript, reply.AsSpan(NonceBytes)))
         {
             throw new HandshakeException(
                 "does not have the cluster key, belongs to a cluster of another name, or another process answers for it"
             );
         }
 
-        await WriteAsync(transport.Output, Mac(identity.Key, "client"u8, transcript), cancellationToken);
+        await WriteAsync(transport.Output, ComputeMac(identity.Key, "client"u8, transcript), cancellationToken);
     }
 
     /// <summary>Accepts a connection as the server. Returns the name of the client.</summary>
@@ -80,7 +83,7 @@ internal static class Handshake
         IDuplexPipe transport,
         ClusterPort port,
         IReadOnlyList<string> clusterKeys,
-        ReadOnlyMemory<byte> context,
+        ReadOnlyMemory<byte> transcriptEnd,
         CancellationToken cancellationToken
     )
     {
@@ -94,14 +97,14 @@ internal static class Handshake
 
         byte[] fields = await ReadAsync(transport.Input, length, "broke off the handshake", cancellationToken);
         byte[] hello = [.. header, .. fields];
-        (string name, ReadOnlyMemory<byte> key) = FindKey(hello, port, clusterKeys);
+        (string name, ReadOnlyMemory<byte> key) = VerifyHello(hello, port, clusterKeys);
         byte[] nonce = RandomNumberGenerator.GetBytes(NonceBytes);
-        byte[] transcript = [.. hello, .. nonce, .. context.Span];
-        await WriteAsync(transport.Output, [.. nonce, .. Mac(key, "server"u8, transcript)], cancellationToken);
+        byte[] transcript = [.. hello, .. nonce, .. transcriptEnd.Span];
+        await WriteAsync(transport.Output, [.. nonce, .. ComputeMac(key, "server"u8, transcript)], cancellationToken);
         const string NoProof =
             "broke off the handshake: it did not wait, its cluster has another name, or another process answers for it";
         byte[] proof = await ReadAsync(transport.Input, HashBytes, NoProof, cancellationToken);
-        if (!IsMac(key, "client"u8, transcript, proof))
+        if (!IsValidMac(key, "client"u8, transcript, proof))
         {
             throw new HandshakeException(NoProof);
         }
@@ -113,7 +116,7 @@ internal static class Handshake
     public static byte[] Context(string clusterId, ReadOnlySpan<byte> certificateHash)
     {
         byte[] name = Encoding.UTF8.GetBytes(clusterId);
-        return [.. Length(name.Length), .. name, .. Length(certificateHash.Length), .. certificateHash];
+        return [.. EncodeLength(name.Length), .. name, .. EncodeLength(certificateHash.Length), .. certificateHash];
     }
 
     private static byte[] CreateHello(ClusterPort port, PeerIdentity identity)
@@ -122,18 +125,19 @@ internal static class Handshake
         byte[] hello =
         [
             .. Magic,
-            .. Length(FixedBytes + name.Length),
+            .. EncodeLength(FixedBytes + name.Length),
             (byte)port,
             (byte)identity.Role,
             checked((byte)name.Length),
             .. name,
             .. RandomNumberGenerator.GetBytes(NonceBytes),
         ];
-        return [.. hello, .. Mac(identity.Key, "hello"u8, hello)];
+        return [.. hello, .. ComputeMac(identity.Key, "hello"u8, hello)];
     }
 
-    // Checks the MAC before anything else of the hello is used, except for the role and the name that select the key.
-    private static (string Name, ReadOnlyMemory<byte> Key) FindKey(
+    // Returns the client's name and the key that has signed the hello, or throws. Before the MAC is checked, the fields
+    // serve only to refuse the hello, or to derive the key from the role and the name.
+    private static (string Name, ReadOnlyMemory<byte> Key) VerifyHello(
         ReadOnlySpan<byte> hello,
         ClusterPort port,
         IReadOnlyList<string> clusterKeys
@@ -155,7 +159,7 @@ internal static class Handshake
         foreach (string clusterKey in clusterKeys)
         {
             byte[] key = ClusterKey.Derive(clusterKey, role, name);
-            if (IsMac(key, "hello"u8, hello[..^HashBytes], hello[^HashBytes..]))
+            if (IsValidMac(key, "hello"u8, hello[..^HashBytes], hello[^HashBytes..]))
             {
                 return (name, key);
             }
@@ -164,22 +168,22 @@ internal static class Handshake
         throw new HandshakeException("has another cluster key");
     }
 
-    private static byte[] Length(int length)
+    private static byte[] EncodeLength(int length)
     {
         byte[] bytes = new byte[sizeof(ushort)];
         BinaryPrimitives.WriteUInt16BigEndian(bytes, checked((ushort)length));
         return bytes;
     }
 
-    private static byte[] Mac(ReadOnlyMemory<byte> key, ReadOnlySpan<byte> label, ReadOnlySpan<byte> message) =>
+    private static byte[] ComputeMac(ReadOnlyMemory<byte> key, ReadOnlySpan<byte> label, ReadOnlySpan<byte> message) =>
         HMACSHA256.HashData(key.Span, [.. label, .. message]);
 
-    private static bool IsMac(
+    private static bool IsValidMac(
         ReadOnlyMemory<byte> key,
         ReadOnlySpan<byte> label,
         ReadOnlySpan<byte> message,
         ReadOnlySpan<byte> mac
-    ) => CryptographicOperations.FixedTimeEquals(Mac(key, label, message), mac);
+    ) => CryptographicOperations.FixedTimeEquals(ComputeMac(key, label, message), mac);
 
     private static async Task WriteAsync(PipeWriter writer, byte[] bytes, CancellationToken cancellationToken)
     {
@@ -193,7 +197,7 @@ internal static class Handshake
     private static async ValueTask<byte[]> ReadAsync(
         PipeReader reader,
         int length,
-        string reasonAtEnd,
+        string reasonIfClosed,
         CancellationToken cancellationToken
     )
     {
@@ -204,13 +208,13 @@ internal static class Handshake
         }
         catch (IOException exception)
         {
-            throw new HandshakeException(reasonAtEnd, exception); // a peer that refuses resets the connection
+            throw new HandshakeException(reasonIfClosed, exception); // a peer that refuses resets the connection
         }
 
         if (read.Buffer.Length < length)
         {
             throw new HandshakeException(
-                read.IsCanceled ? "was not served, because this process is stopping" : reasonAtEnd
+                read.IsCanceled ? "was not served, because this process is stopping" : reasonIfClosed
             );
         }
 

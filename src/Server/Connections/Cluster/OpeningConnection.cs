@@ -30,7 +30,10 @@ internal sealed class OpeningConnection : IDisposable
     /// <summary>True if all handshakes are complete.</summary>
     public bool IsOpen { get; private set; }
 
-    /// <summary>The reason why the peer was refused, if known. The log prints it after the word "it".</summary>
+    /// <summary>
+    /// The reason why the peer was refused, if known. It is a sentence without its subject, such as "has another
+    /// cluster key", because the log prints it after the word "it".
+    /// </summary>
     public string? Problem { get; private set; }
 
     /// <summary>Returns the feature of a connection that is being opened.</summary>

@@ -24,18 +24,18 @@ public sealed class CertificateFiles : WatchedFiles
     /// <summary>The remaining validity below which <see cref="Warnings"/> mentions a certificate.</summary>
     public static readonly TimeSpan ExpiryNotice = TimeSpan.FromDays(14);
 
-    private readonly SettingFile _certificate;
-    private readonly SettingFile _key;
-    private readonly SettingFile? _authorities;
+    private readonly SettingFile _certificateFile;
+    private readonly SettingFile _keyFile;
+    private readonly SettingFile? _authoritiesFile;
     private readonly TimeProvider _time;
     private volatile Loaded _loaded = null!; // set by LoadFirst
 
     private CertificateFiles(SettingFile certificate, SettingFile key, SettingFile? authorities, TimeProvider time)
         : base(authorities is null ? [certificate, key] : [certificate, key, authorities], key, MaxBytes)
     {
-        _certificate = certificate;
-        _key = key;
-        _authorities = authorities;
+        _certificateFile = certificate;
+        _keyFile = key;
+        _authoritiesFile = authorities;
         _time = time;
         LoadFirst();
     }
@@ -44,7 +44,7 @@ public sealed class CertificateFiles : WatchedFiles
     public SslStreamCertificateContext Current => _loaded.Certificate;
 
     /// <summary>True if there are CAs to check peers with.</summary>
-    public bool HasAuthorities => _authorities is not null;
+    public bool HasAuthorities => _authoritiesFile is not null;
 
     /// <summary>The time until the certificate expires; negative afterwards.</summary>
     public TimeSpan Remaining => Current.TargetCertificate.NotAfter.ToUniversalTime() - _time.GetUtcNow().UtcDateTime;
@@ -125,40 +125,42 @@ public sealed class CertificateFiles : WatchedFiles
         );
     }
 
+    // The texts are the contents of the files, in the order in which the constructor has passed them to the base class.
+    // A certificate that is not valid now is refused only on a reload, because then the previous one can stay in use.
     private protected override void Load(string[] texts)
     {
         bool isFirstLoad = _loaded is null;
         string certificatePem = texts[0];
         string keyPem = texts[1];
-        X509Certificate2Collection chain = ParseCertificates(_certificate, certificatePem);
+        X509Certificate2Collection chain = ParseCertificates(_certificateFile, certificatePem);
         X509Certificate2 own = ParseCertificateWithKey(certificatePem, keyPem);
         DateTime now = _time.GetUtcNow().UtcDateTime;
         if (!isFirstLoad && own.NotAfter.ToUniversalTime() <= now)
         {
-            throw Invalid(_certificate, $"which expired on {FormatDate(own.NotAfter)}");
+            throw Invalid(_certificateFile, $"which expired on {FormatDate(own.NotAfter)}");
         }
 
         if (!isFirstLoad && own.NotBefore.ToUniversalTime() > now)
         {
             throw Invalid(
-                _certificate,
+                _certificateFile,
                 $"which is not valid before {own.NotBefore.ToUniversalTime():yyyy-MM-dd HH:mm:ss} UTC"
             );
         }
 
         X509Certificate2Collection? authorities = null;
-        if (_authorities is not null)
+        if (_authoritiesFile is not null)
         {
             string authoritiesPem = texts[2];
-            authorities = ParseCertificates(_authorities, authoritiesPem);
+            authorities = ParseCertificates(_authoritiesFile, authoritiesPem);
             if (!authorities.Any(IsSelfSigned))
             {
-                throw Invalid(_authorities, "which has no self-signed CA certificate");
+                throw Invalid(_authoritiesFile, "which has no self-signed CA certificate");
             }
         }
 
-        X509Certificate2Collection intermediates = [.. chain.Skip(1)];
-        _loaded = new Loaded(WithChain(own, intermediates), authorities);
+        X509Certificate2Collection intermediates = [.. chain.Skip(1)]; // the first one is the own certificate
+        _loaded = new Loaded(CreateContext(own, intermediates), authorities);
     }
 
     private static bool IsSelfSigned(X509Certificate2 certificate) =>
@@ -167,7 +169,7 @@ public sealed class CertificateFiles : WatchedFiles
     private static string FormatDate(DateTime time) =>
         time.ToUniversalTime().ToString("yyyy-MM-dd", CultureInfo.InvariantCulture);
 
-    private SslStreamCertificateContext WithChain(X509Certificate2 own, X509Certificate2Collection intermediates)
+    private SslStreamCertificateContext CreateContext(X509Certificate2 own, X509Certificate2Collection intermediates)
     {
         try
         {
@@ -175,7 +177,7 @@ public sealed class CertificateFiles : WatchedFiles
         }
         catch (CryptographicException exception)
         {
-            throw Invalid(_certificate, $"which cannot be used: {exception.Message.TrimEnd('.')}");
+            throw Invalid(_certificateFile, $"which cannot be used: {exception.Message.TrimEnd('.')}");
         }
     }
 
@@ -209,12 +211,12 @@ public sealed class CertificateFiles : WatchedFiles
         {
             if (key.Contains("BEGIN ENCRYPTED", StringComparison.Ordinal))
             {
-                throw Invalid(_key, "which has a passphrase; remove it and protect the file instead");
+                throw Invalid(_keyFile, "which has a passphrase; remove it and protect the file instead");
             }
 
             throw Invalid(
-                _key,
-                $"which has no key in PEM format that fits the first certificate of {_certificate.Path}"
+                _keyFile,
+                $"which has no key in PEM format that fits the first certificate of {_certificateFile.Path}"
             );
         }
     }

@@ -8,10 +8,13 @@ internal static class PeerCertificate
 {
     private const int MaxNameLength = 100; // characters of a subject in messages
 
-    /// <summary>Implements <see cref="CertificateFiles.FindPeerProblem"/>.</summary>
+    /// <summary>
+    /// Implements <see cref="CertificateFiles.FindPeerProblem"/>: returns the reason to refuse a certificate, or null.
+    /// <paramref name="handshakePolicy"/> has the intermediate certificates that the peer sent.
+    /// </summary>
     public static string? FindProblem(
         X509Certificate2 certificate,
-        X509ChainPolicy? received,
+        X509ChainPolicy? handshakePolicy,
         X509Certificate2Collection authorities,
         DateTimeOffset now
     )
@@ -19,10 +22,10 @@ internal static class PeerCertificate
         using var chain = new X509Chain { ChainPolicy = TlsHandshakes.OfflinePolicy() };
         chain.ChainPolicy.VerificationTime = now.UtcDateTime;
         chain.ChainPolicy.CustomTrustStore.AddRange(authorities);
-        chain.ChainPolicy.ExtraStore.AddRange(received?.ExtraStore ?? []);
+        chain.ChainPolicy.ExtraStore.AddRange(handshakePolicy?.ExtraStore ?? []);
 
         // Requires the key usage that the handshake asks for: server or client authentication.
-        foreach (Oid purpose in received?.ApplicationPolicy ?? [])
+        foreach (Oid purpose in handshakePolicy?.ApplicationPolicy ?? [])
         {
             chain.ChainPolicy.ApplicationPolicy.Add(purpose);
         }

@@ -9,7 +9,7 @@ namespace Diststore.Server.Http.Authorization;
 
 /// <summary>
 /// Protects the API from web pages of other origins. The check of the host prevents DNS rebinding. The check of the
-/// origin prevents cross-site request forgery. It also applies to reads: although a web page cannot see their
+/// origin prevents cross-site request forgery. The origin of reads is checked too: although a web page cannot see their
 /// responses, it could tell from their success or duration which keys exist.
 /// </summary>
 internal sealed class HostCheck
@@ -20,10 +20,10 @@ internal sealed class HostCheck
         "requests from pages of another origin are refused, except for links"
     );
 
-    private readonly HashSet<string>? _names; // null if every host is allowed
-    private readonly HashSet<IPAddress> _addresses = [];
+    private readonly HashSet<string>? _allowedNames; // null if every host is allowed
+    private readonly HashSet<IPAddress> _allowedAddresses = [];
     private readonly bool _allowsLoopback;
-    private string? _lastAllowed; // saves the look-up if a host repeats; any thread can write it
+    private string? _lastAllowedHost; // saves the look-up if a host repeats; any thread can write it
 
     public HostCheck(IReadOnlyList<string> allowed)
     {
@@ -32,21 +32,21 @@ internal sealed class HostCheck
             return;
         }
 
-        _names = new HashSet<string>(StringComparer.OrdinalIgnoreCase);
+        _allowedNames = new HashSet<string>(StringComparer.OrdinalIgnoreCase);
         foreach (string host in allowed)
         {
             ReadOnlySpan<char> name = BareName(host);
             if (IPAddress.TryParse(name, out IPAddress? address))
             {
-                _addresses.Add(UnmapIPv4(address));
+                _allowedAddresses.Add(UnmapIPv4(address));
             }
             else
             {
-                _names.Add(new string(name));
+                _allowedNames.Add(new string(name));
             }
         }
 
-        _allowsLoopback = _names.Contains(ServerOptions.Localhost);
+        _allowsLoopback = _allowedNames.Contains(ServerOptions.Localhost);
     }
 
     /// <summary>Returns why a request is denied, or null.</summary>
@@ -59,8 +59,8 @@ internal sealed class HostCheck
         bool hasHost = !authority.IsEmpty || header.Count > 0;
         string host = authority.IsEmpty ? header.ToString() : new string(authority);
 
-        // A request without a host is not from a browser.
-        if (_names is not null && hasHost && !IsAllowed(host))
+        // Browsers always send a host. So a request without one cannot come from a web page, and passes this check.
+        if (_allowedNames is not null && hasHost && !IsAllowed(host))
         {
             return new ApiProblem(
                 StatusCodes.Status421MisdirectedRequest,
@@ -77,7 +77,8 @@ internal sealed class HostCheck
         return OtherOrigin;
     }
 
-    // A link opens the response in a tab of its own, where the page with the link cannot see it.
+    // Returns true if a browser navigates to the URL, as after a click on a link. Another origin may do that: the
+    // response becomes a document of its own, which the page with the link cannot see.
     private static bool IsLink(HttpRequest request) =>
         request.IsRead()
         && request.Headers.TryGetValue("Sec-Fetch-Dest", out StringValues destination)
@@ -126,7 +127,7 @@ internal sealed class HostCheck
         return originHost.Equals(requestHost, StringComparison.OrdinalIgnoreCase);
     }
 
-    // Returns "name:port". The default port includes its colon.
+    // Returns "name:port". If the host has no port, appends defaultPort, which begins with the colon.
     private static string WithPort(string host, string defaultPort)
     {
         string name = new(BareName(host));
@@ -141,7 +142,7 @@ internal sealed class HostCheck
 
     private bool IsAllowed(string host)
     {
-        if (host.Equals(_lastAllowed, StringComparison.Ordinal))
+        if (host.Equals(_lastAllowedHost, StringComparison.Ordinal))
         {
             return true;
         }
@@ -151,7 +152,7 @@ internal sealed class HostCheck
             return false;
         }
 
-        _lastAllowed = host;
+        _lastAllowedHost = host;
         return true;
     }
 
@@ -159,11 +160,11 @@ internal sealed class HostCheck
     {
         if (!IPAddress.TryParse(name, out IPAddress? parsed))
         {
-            return _names!.Contains(new string(name));
+            return _allowedNames!.Contains(new string(name));
         }
 
         IPAddress address = UnmapIPv4(parsed);
-        if (_addresses.Contains(address))
+        if (_allowedAddresses.Contains(address))
         {
             return true;
         }
@@ -181,6 +182,8 @@ internal sealed class HostCheck
         }
 
         int colon = host.IndexOf(':');
+
+        // A host with several colons is an IPv6 address without brackets, which cannot have a port.
         bool hasPort = colon >= 0 && host.LastIndexOf(':') == colon;
         ReadOnlySpan<char> name = hasPort ? host[..colon] : host;
         bool hasFinalDot = name.Length > 1 && name[^1] == '.';

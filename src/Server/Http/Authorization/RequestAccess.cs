@@ -6,9 +6,10 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Authorization;
 
 /// <summary>
-/// Checks the keys of a request against the prefix of its token, and records them for the audit log. Every check of a
-/// prefix is here. A request has this feature only if it is audited or if its token has a prefix. All other requests
-/// can use all keys.
+/// Checks the keys of a request against the prefix of its bearer token, and records them for the audit log. A token
+/// with a prefix can use only the keys that begin with it. Every such check of the HTTP API is here.
+/// <c>AccessMiddleware</c> adds an instance to the features of a request only if the request is audited or its token
+/// has a prefix. All other requests can use all keys.
 /// </summary>
 /// <param name="prefix">The prefix of the request's token; null if there is none.</param>
 internal sealed class RequestAccess(string? prefix)
@@ -19,7 +20,8 @@ internal sealed class RequestAccess(string? prefix)
 
     /// <summary>
     /// The keys for the audit log: the written ones, or the refused one. They are percent-encoded, so they contain
-    /// neither spaces nor control characters. A prefix ends with <c>*</c>, which an encoded key never contains.
+    /// neither spaces nor control characters. If the request named a prefix instead of a key, the list has that prefix
+    /// followed by <c>*</c>, which an encoded key never contains.
     /// </summary>
     public IReadOnlyList<string> Keys { get; private set; } = [];
 
@@ -39,20 +41,24 @@ internal sealed class RequestAccess(string? prefix)
         return RequestTarget.Of(context).TryGetKey(out string key, out _) ? key : null;
     }
 
-    /// <summary>Returns the prefix to which the response is limited; null for none.</summary>
+    /// <summary>Returns the prefix of the request's token; null if the request can use all keys.</summary>
     public static string? PrefixOf(HttpContext context) => Of(context)?.Prefix;
 
     /// <summary>Returns the error for a request that reads a key outside of its token's prefix, or null.</summary>
     public static ApiProblem? ProblemWithReads(HttpContext context, IEnumerable<string> keys) =>
-        Of(context)?.Check(keys, isRecorded: false);
-
-    /// <summary>Returns the error for a request that writes a key outside of its token's prefix, or null.</summary>
-    public static ApiProblem? ProblemWithWrites(HttpContext context, IEnumerable<string> keys) =>
-        Of(context)?.Check(keys, isRecorded: true);
+        Of(context)?.CheckAndRecord(keys, recordsAllowedKeys: false);
 
     /// <summary>
-    /// Returns the error for a request that deletes keys by a prefix, or null. Unlike a listing, a deletion is not
-    /// narrowed to the token's prefix. Otherwise its response would wrongly claim that no key is left.
+    /// Returns the error for a request that writes a key outside of its token's prefix, or null. Also records the keys
+    /// for the audit log.
+    /// </summary>
+    public static ApiProblem? ProblemWithWrites(HttpContext context, IEnumerable<string> keys) =>
+        Of(context)?.CheckAndRecord(keys, recordsAllowedKeys: true);
+
+    /// <summary>
+    /// Returns the error if <paramref name="deletedPrefix"/> covers keys outside of the token's prefix, or null. Unlike
+    /// a listing, such a deletion is not narrowed to the token's prefix. Otherwise its response would wrongly claim
+    /// that no key with the deleted prefix is left. Also records the deleted prefix for the audit log.
     /// </summary>
     public static ApiProblem? ProblemWithDeletion(HttpContext context, string deletedPrefix)
     {
@@ -62,17 +68,17 @@ internal sealed class RequestAccess(string? prefix)
         }
 
         access.Keys = [AuditLog.Encode(deletedPrefix) + "*"];
-        return access.Includes(deletedPrefix) ? null : access.OutsidePrefixProblem();
+        return access.IsWithinTokenPrefix(deletedPrefix) ? null : access.OutsidePrefixProblem();
     }
 
     /// <summary>
-    /// Narrows the prefix of a listing or a watch to the one of the request's token. Returns the error if no key can
-    /// have both, or null.
+    /// Replaces the <paramref name="requestedPrefix"/> of a listing or a watch by the token's prefix, if that selects
+    /// fewer keys. Returns the error if no key can begin with both prefixes, or null.
     /// </summary>
     public static ApiProblem? Narrow(HttpContext context, ref string requestedPrefix)
     {
         RequestAccess? access = Of(context);
-        if (access?.Prefix is not { } tokenPrefix || access.Includes(requestedPrefix))
+        if (access?.Prefix is not { } tokenPrefix || access.IsWithinTokenPrefix(requestedPrefix))
         {
             return null;
         }
@@ -94,7 +100,7 @@ internal sealed class RequestAccess(string? prefix)
     {
         if (KeyInPath(context) is { } key)
         {
-            return Check([key], isRecorded: true);
+            return CheckAndRecord([key], recordsAllowedKeys: true);
         }
 
         bool hasUnknownKeys = context.GetEndpoint()!.GetKeySource() == KeySource.Unstated;
@@ -103,15 +109,16 @@ internal sealed class RequestAccess(string? prefix)
 
     private string? Prefix => prefix;
 
-    private ApiProblem? Check(IEnumerable<string> keys, bool isRecorded)
+    // Returns the error for the first key outside of the token's prefix, or null. A refused key always goes to Keys.
+    private ApiProblem? CheckAndRecord(IEnumerable<string> keys, bool recordsAllowedKeys)
     {
-        if (keys.FirstOrDefault(key => !Includes(key)) is { } keyOutside)
+        if (keys.FirstOrDefault(key => !IsWithinTokenPrefix(key)) is { } keyOutside)
         {
             Keys = [AuditLog.Encode(keyOutside)];
             return OutsidePrefixProblem();
         }
 
-        if (isRecorded)
+        if (recordsAllowedKeys)
         {
             Keys = [.. keys.Select(AuditLog.Encode)];
         }
@@ -119,7 +126,7 @@ internal sealed class RequestAccess(string? prefix)
         return null;
     }
 
-    private bool Includes(string key) => prefix is null || key.StartsWith(prefix, StringComparison.Ordinal);
+    private bool IsWithinTokenPrefix(string key) => prefix is null || key.StartsWith(prefix, StringComparison.Ordinal);
 
     private ApiProblem OutsidePrefixProblem() =>
         ApiProblem.Forbidden($"the request's token is only for keys that begin with {AuditLog.Encode(prefix!)}");

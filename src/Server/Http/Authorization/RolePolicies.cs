@@ -17,6 +17,8 @@ internal static class RolePolicies
             options.AddPolicy(role, policy => policy.RequireRole(role));
         }
 
+        // ASP.NET uses the fallback policy for a route without authorization, and the default policy for a route that
+        // requires authorization but names no policy. Both refuse, so a forgotten role cannot open a route.
         options.FallbackPolicy = new AuthorizationPolicyBuilder().RequireAssertion(static _ => false).Build();
         options.DefaultPolicy = options.FallbackPolicy;
     }

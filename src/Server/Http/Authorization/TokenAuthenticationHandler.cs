@@ -25,7 +25,7 @@ internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IA
 
     /// <inheritdoc/>
     public Task<AuthenticateResult> AuthenticateAsync() =>
-        tokens.Find(_context.Request.Headers.Authorization) is { } token ? Succeed(token) : NoValidToken;
+        tokens.Find(_context.Request.Headers.Authorization) is { } owner ? Succeed(owner) : NoValidToken;
 
     /// <inheritdoc/>
     public Task ChallengeAsync(AuthenticationProperties? properties) =>
@@ -42,9 +42,9 @@ internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IA
     public Task ForbidAsync(AuthenticationProperties? properties)
     {
         string detail = "this route has no policy, so it refuses every request";
-        if (RolePolicies.Of(_context.GetEndpoint()) is { } requiredRole && _context.User is TokenPrincipal token)
+        if (RolePolicies.Of(_context.GetEndpoint()) is { } requiredRole && _context.User is TokenPrincipal owner)
         {
-            string role = RoleNames.All[(int)token.Role];
+            string role = RoleNames.All[(int)owner.Role];
             detail = $"this needs a token with the role {requiredRole}, but the request's token has the role {role}";
         }
 

@@ -5,8 +5,10 @@ using Diststore.Server.Settings;
 namespace Diststore.Server.Http.Changes;
 
 /// <summary>
-/// Reads changes for all streams of this process. Streams at the same position share one read and its page. A stream
-/// holds a page only while it sends it. The <see cref="ChangePageCache"/> limits the memory of all pages.
+/// Reads changes for all streams of this process. A <i>stream</i> is one response of <c>GET /v1/changes</c>; its
+/// <see cref="ChangeWatcher"/> represents it here. Streams with the same position and filter share one read and its
+/// page. A stream holds a page only while it sends it. The <see cref="ChangePageCache"/> limits the memory of all
+/// pages.
 /// </summary>
 internal sealed class ChangeFeed(
     IDiststore diststore,
@@ -43,11 +45,11 @@ internal sealed class ChangeFeed(
     )
     {
         bool isLongPoll = wait > TimeSpan.Zero;
-        var key = new ReadKey(new FeedPoint(since, watcher.Filter), isLongPoll);
+        var readKey = new ReadKey(new FeedPoint(since, watcher.Filter), isLongPoll);
         for (bool isRetry = false; ; isRetry = true)
         {
             SharedRead? read;
-            bool isNew = false;
+            bool startsRead = false;
             lock (_gate)
             {
                 if (_pageCache.TryHold(watcher, since) is { } cached)
@@ -55,27 +57,27 @@ internal sealed class ChangeFeed(
                     return cached;
                 }
 
-                if (!_reads.TryGetValue(key, out read))
+                if (!_reads.TryGetValue(readKey, out read))
                 {
-                    isNew = true;
+                    startsRead = true;
                     read = new SharedRead();
-                    _reads[key] = read;
+                    _reads[readKey] = read;
                 }
 
                 read.Watchers.Add(watcher);
             }
 
-            if (isNew)
+            if (startsRead)
             {
-                _ = RunAsync(read, key, isLongPoll ? wait : TimeSpan.Zero, watcher.HasSeenAll);
+                _ = RunSharedReadAsync(read, readKey, isLongPoll ? wait : TimeSpan.Zero, watcher.HasSeenAll);
             }
 
-            FeedPage? page = await JoinAsync(read, watcher, timeout, cancellationToken);
+            FeedPage? page = await WaitForPageAsync(read, watcher, timeout, cancellationToken);
 
-            // A read that another stream started before this call can have missed a change. If it found nothing, read
-            // once more.
+            // If this call joined a read that another stream had started, that read can have missed a change from just
+            // before this call. So if it found nothing, read once more.
             bool isEmpty = page is not null && page.Result.IsEmptyPage;
-            bool mayBeOutdated = !isNew && !isLongPoll && !isRetry;
+            bool mayBeOutdated = !startsRead && !isLongPoll && !isRetry;
             bool mustReadAgain = isEmpty && mayBeOutdated;
             if (!mustReadAgain)
             {
@@ -87,34 +89,37 @@ internal sealed class ChangeFeed(
     /// <summary>Releases the watcher's page, if it holds one.</summary>
     public void Release(ChangeWatcher watcher) => _pageCache.Release(watcher);
 
-    private async ValueTask<FeedPage?> JoinAsync(
+    private async ValueTask<FeedPage?> WaitForPageAsync(
         SharedRead read,
         ChangeWatcher watcher,
         TimeSpan timeout,
         CancellationToken cancellationToken
     )
     {
-        bool isDone = false;
+        bool hasPage = false;
         try
         {
             FeedPage page = await read.Done.Task.WaitAsync(timeout, time, cancellationToken);
-            isDone = true;
+            hasPage = true;
             return page;
         }
+
+        // The filter lets a TimeoutException of the read itself through. Only the timeout of this wait gives null.
         catch (TimeoutException) when (!read.Done.Task.IsFaulted)
         {
             return null;
         }
         finally
         {
-            if (!isDone)
+            if (!hasPage)
             {
                 Leave(read, watcher);
             }
         }
     }
 
-    // The page may have arrived just now, so release it too.
+    // Takes a watcher out of a read after a timeout or a cancellation. The read may have completed just now and given
+    // the watcher its page, so release that page too.
     private void Leave(SharedRead read, ChangeWatcher watcher)
     {
         lock (_gate)
@@ -125,16 +130,20 @@ internal sealed class ChangeFeed(
         Release(watcher);
     }
 
-    private async Task RunAsync(SharedRead read, ReadKey key, TimeSpan wait, bool hasSeenAll)
+    // Reserves memory, reads one page, and completes the read for all its watchers. hasReachedEndOfLog is
+    // ChangeWatcher.HasSeenAll of the watcher that started the read.
+    private async Task RunSharedReadAsync(SharedRead read, ReadKey readKey, TimeSpan wait, bool hasReachedEndOfLog)
     {
-        FeedPoint from = key.From;
-        bool isLongPoll = key.IsLongPoll;
-        long reserved = 0;
+        FeedPoint from = readKey.From;
+        bool isLongPoll = readKey.IsLongPoll;
+        long reservedBytes = 0;
         try
         {
-            // A long poll at the end of the log usually returns nothing, so it reserves no memory in advance. If a
-            // filtered watcher has seen all changes, it is at the end, even if other watchers have read newer changes.
-            bool isFilteredAndCurrent = hasSeenAll && from.Filter.Text is not null;
+            // Memory is reserved in advance only if the read will probably return changes. A long poll at the end of
+            // the log usually returns nothing. A stream is not at the end if another read has returned a later
+            // position. The exception is a filtered stream whose last read reached the end: the later changes probably
+            // do not match its filter.
+            bool isFilteredAndCurrent = hasReachedEndOfLog && from.Filter.Text is not null;
             bool isBehind = from.Since.Position < _pageCache.Head && !isFilteredAndCurrent;
             bool expectsChanges = !isLongPoll || isBehind;
             long neededBytes = expectsChanges ? ChangePageCache.ReadBytes : 0;
@@ -142,46 +151,48 @@ internal sealed class ChangeFeed(
             {
                 if (neededBytes > 0 && !await _pageCache.AcquireAsync(neededBytes))
                 {
-                    TryComplete(read, key, new FeedPage(from, Busy, time.GetTimestamp()), reserved: 0);
+                    TryComplete(read, readKey, new FeedPage(from, Busy, time.GetTimestamp()), reservedBytes: 0);
                     return;
                 }
 
-                reserved = neededBytes;
-                if (EndIfAbandoned(read, key, reserved))
+                reservedBytes = neededBytes;
+                if (EndIfAbandoned(read, readKey, reservedBytes))
                 {
-                    reserved = 0;
+                    reservedBytes = 0;
                     return;
                 }
 
-                // A read must not wait for changes while it holds memory.
+                // A read with reserved memory does not wait for changes. Otherwise idle streams would use up the
+                // memory.
                 var query = new ChangesQuery(from.Since, neededBytes > 0 ? TimeSpan.Zero : wait, from.Filter);
                 long readAt = time.GetTimestamp();
                 ChangesResult result = await diststore.ReadChangesAsync(query, stopping);
                 var page = new FeedPage(from, result, readAt);
 
-                // If there is no change yet, a long poll reads again and waits, without reserved memory. If it returned
-                // now, all streams at this position would read in a busy loop.
+                // A long poll that had reserved memory did not wait. If it found no change, it reads again and then
+                // waits, without reserved memory. If it returned now, all streams at this position would read in a busy
+                // loop.
                 bool mustWait = isLongPoll && neededBytes > 0 && result.IsEmptyPage && !page.AdvancesPosition;
-                if (!mustWait && TryComplete(read, key, page, reserved))
+                if (!mustWait && TryComplete(read, readKey, page, reservedBytes))
                 {
-                    reserved = 0;
+                    reservedBytes = 0;
                     return;
                 }
 
                 // The read has to wait for a change, or its page needs more memory. In both cases it is repeated.
-                _pageCache.Release(reserved);
-                reserved = 0;
+                _pageCache.Release(reservedBytes);
+                reservedBytes = 0;
                 neededBytes = mustWait ? 0 : Math.Max(ChangePageCache.ReadBytes, page.Bytes);
             }
         }
         catch (Exception exception)
         {
-            Fail(read, key, exception, reserved);
+            Fail(read, readKey, exception, reservedBytes);
         }
     }
 
     // If no watcher is left, ends the read, releases its memory and returns true.
-    private bool EndIfAbandoned(SharedRead read, ReadKey key, long reserved)
+    private bool EndIfAbandoned(SharedRead read, ReadKey readKey, long reservedBytes)
     {
         lock (_gate)
         {
@@ -190,42 +201,44 @@ internal sealed class ChangeFeed(
                 return false;
             }
 
-            _reads.Remove(key);
+            _reads.Remove(readKey);
         }
 
-        _pageCache.Release(reserved);
+        _pageCache.Release(reservedBytes);
         read.Done.SetCanceled(CancellationToken.None);
         return true;
     }
 
-    // Returns false if the page does not fit. Ends the read under the same lock, so that every watcher gets the page.
-    private bool TryComplete(SharedRead read, ReadKey key, FeedPage page, long reserved)
+    // Gives the page to all watchers of the read, and ends the read. Returns false if the page does not fit into the
+    // cache's memory. Both steps happen under one lock. Otherwise a watcher could join between them, and use the page
+    // without holding it in the cache.
+    private bool TryComplete(SharedRead read, ReadKey readKey, FeedPage page, long reservedBytes)
     {
         lock (_gate)
         {
-            if (!_pageCache.TryAdd(page, reserved, read.Watchers))
+            if (!_pageCache.TryAdd(page, reservedBytes, read.Watchers))
             {
                 return false;
             }
 
-            _reads.Remove(key);
+            _reads.Remove(readKey);
         }
 
         read.Done.SetResult(page);
         return true;
     }
 
-    private void Fail(SharedRead read, ReadKey key, Exception exception, long reserved)
+    private void Fail(SharedRead read, ReadKey readKey, Exception exception, long reservedBytes)
     {
         lock (_gate)
         {
-            _reads.Remove(key);
+            _reads.Remove(readKey);
         }
 
-        _pageCache.Release(reserved);
+        _pageCache.Release(reservedBytes);
         read.Done.SetException(exception);
 
-        // Marks the exception as observed, because no watcher may be left.
+        // Marks the exception as observed, because all watchers may have left the read.
         _ = read.Done.Task.Exception;
     }
 

@@ -10,22 +10,26 @@ using Microsoft.Net.Http.Headers;
 
 namespace Diststore.Server.Http.Changes;
 
-/// <summary>Formats changes as server-sent events (WHATWG HTML, section 9.2) or as lines of JSON.</summary>
+/// <summary>
+/// Formats changes as server-sent events (WHATWG HTML, section 9.2) or as lines of JSON. The <i>id</i> of a change is
+/// its resume token.
+/// </summary>
 internal sealed class ChangeFormat
 {
-    // A multiple of three, so that pieces of Base64 can be concatenated.
+    // A value is encoded in pieces of this size, whose Base64 just fits into one chunk. The size is a multiple of
+    // three, so a piece needs no padding, and the Base64 of the pieces can be concatenated.
     private const int ValuePieceBytes = ChunkedBuffer.MaxChunkBytes / 4 * 3;
 
     private static readonly ReadOnlyMemory<byte> ValueBegins = ",\"value\":\""u8.ToArray();
     private static readonly ReadOnlyMemory<byte> ValueEnds = "\"}"u8.ToArray();
 
-    private readonly bool _isEvents;
+    private readonly bool _isServerSentEvents;
     private readonly ReadOnlyMemory<byte> _terminator;
 
-    private ChangeFormat(bool isEvents)
+    private ChangeFormat(bool isServerSentEvents)
     {
-        _isEvents = isEvents;
-        if (isEvents)
+        _isServerSentEvents = isServerSentEvents;
+        if (isServerSentEvents)
         {
             Gone = "event: gone\ndata: {\"gone\":true}\n\n"u8.ToArray();
             _terminator = "\n\n"u8.ToArray();
@@ -38,13 +42,13 @@ internal sealed class ChangeFormat
     }
 
     /// <summary>Server-sent events.</summary>
-    public static ChangeFormat Events { get; } = new(isEvents: true);
+    public static ChangeFormat Events { get; } = new(isServerSentEvents: true);
 
     /// <summary>One JSON object per line.</summary>
-    public static ChangeFormat Lines { get; } = new(isEvents: false);
+    public static ChangeFormat Lines { get; } = new(isServerSentEvents: false);
 
     /// <summary>The media type.</summary>
-    public string ContentType => _isEvents ? "text/event-stream" : "application/x-ndjson";
+    public string ContentType => _isServerSentEvents ? "text/event-stream" : "application/x-ndjson";
 
     /// <summary>The message that ends a stream whose position is no longer available.</summary>
     public ReadOnlyMemory<byte> Gone { get; }
@@ -74,14 +78,15 @@ internal sealed class ChangeFormat
     }
 
     /// <summary>
-    /// Returns a heartbeat with the scanned position, from which the client can resume. Browsers store the id of an
-    /// event without data, but do not dispatch it. At the start of the log, which has no id, the heartbeat is a comment
-    /// or an empty line.
+    /// Returns the message for an idle stream. Its id is <paramref name="scanned"/>, the position through which the log
+    /// was searched for changes, so that the client can resume there. As a server-sent event it has no data: browsers
+    /// store its id, but do not dispatch it. The start of the log has no id, so there the heartbeat is an event
+    /// stream's comment or an empty line.
     /// </summary>
     public byte[] Heartbeat(ResumeToken scanned)
     {
         string text;
-        if (_isEvents)
+        if (_isServerSentEvents)
         {
             text = scanned.IsStart ? ": \n\n" : $"id: {scanned}\n\n";
         }
@@ -93,11 +98,13 @@ internal sealed class ChangeFormat
         return Encoding.ASCII.GetBytes(text);
     }
 
-    /// <summary>Writes a change. <paramref name="value"/> is optional.</summary>
+    /// <summary>
+    /// Writes a change. <paramref name="value"/> is null for a deletion, or if the client wants no values.
+    /// </summary>
     public void Write(IBufferWriter<byte> writer, EntryHead entry, byte[]? value, ResumeToken changeId)
     {
         string id = changeId.ToString();
-        if (_isEvents)
+        if (_isServerSentEvents)
         {
             string eventType = entry.IsTombstone ? "delete" : "put";
             writer.Write(Encoding.ASCII.GetBytes($"id: {id}\nevent: {eventType}\ndata: "));

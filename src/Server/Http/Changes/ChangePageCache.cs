@@ -4,27 +4,32 @@ using Diststore.Server.Settings;
 namespace Diststore.Server.Http.Changes;
 
 /// <summary>
-/// Shares pages of changes between streams and limits their memory. If no memory is left, a read waits in a queue.
-/// Meanwhile the cache ends the streams that have held a page for the longest time.
+/// Shares pages of changes between streams and limits their memory. A stream <i>holds</i> a page while it sends it to
+/// its client. A page without holders is <i>retained</i> for a short time, for streams that are slightly behind. If no
+/// memory is left, a read waits in a queue. Meanwhile the cache <i>evicts</i> (ends) the streams that have held a page
+/// for the longest time.
 /// </summary>
 internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, CancellationToken stopping)
 {
-    /// <summary>The usual maximum of <see cref="FeedPage.Bytes"/>, reserved before a read.</summary>
+    /// <summary>
+    /// The memory that is reserved before a read: the usual maximum of <see cref="FeedPage.Bytes"/>. A full page holds
+    /// its entries once, and their Base64 in two formats, which makes almost four times their size.
+    /// </summary>
     public const long ReadBytes = 4L * ChangesQuery.MaxBytes;
 
-    // Keeps a released page for streams that are slightly behind.
+    // The time for which a page stays in the cache after its last holder has released it.
     private static readonly TimeSpan RetentionTime = TimeSpan.FromSeconds(1);
 
-    // The changes of an older page may have been superseded.
+    // An older page is not given to further streams, because its keys may have changed again since it was read.
     private static readonly TimeSpan MaxPageAge = TimeSpan.FromSeconds(10);
 
     private readonly Lock _gate = new(); // guards all fields below
-    private readonly Dictionary<FeedPoint, FeedPage> _pages = []; // newest page for each position
+    private readonly Dictionary<FeedPoint, FeedPage> _pages = []; // the newest page for each position and filter
     private readonly LinkedList<FeedPage> _retained = new(); // released pages, oldest first
     private readonly LinkedList<ChangeWatcher> _holders = new(); // streams that hold a page, longest first
-    private readonly LinkedList<WaitingRead> _queue = new(); // reads that wait for memory
-    private LogPosition _head;
-    private long _bytes;
+    private readonly LinkedList<WaitingRead> _waitingReads = new(); // they wait for memory, oldest first
+    private LogPosition _highestPosition;
+    private long _usedBytes; // of all pages, and of the reservations of running reads
 
     /// <summary>The memory of all pages and running reads, in bytes.</summary>
     public long Bytes
@@ -33,7 +38,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
         {
             lock (_gate)
             {
-                return _bytes;
+                return _usedBytes;
             }
         }
     }
@@ -45,7 +50,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
         {
             lock (_gate)
             {
-                return _head;
+                return _highestPosition;
             }
         }
     }
@@ -72,41 +77,43 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
     }
 
     /// <summary>
-    /// Adds a page, for which <paramref name="reserved"/> bytes were reserved, and holds it for its watchers.
-    /// Returns false if it does not fit. Then the reservation stays.
+    /// Adds a page, and holds it for its watchers. The page's memory replaces the <paramref name="reservedBytes"/> of
+    /// its read. Returns false if the page does not fit; the caller must then release the reservation.
     /// </summary>
-    public bool TryAdd(FeedPage page, long reserved, IEnumerable<ChangeWatcher> watchers)
+    public bool TryAdd(FeedPage page, long reservedBytes, IEnumerable<ChangeWatcher> watchers)
     {
         lock (_gate)
         {
-            if (page.Bytes <= reserved)
+            if (page.Bytes <= reservedBytes)
             {
-                _bytes -= reserved - page.Bytes;
+                _usedBytes -= reservedBytes - page.Bytes;
             }
-            else if (!TryReserve(page.Bytes, replaced: reserved))
+            else if (!TryReserve(page.Bytes, replacedBytes: reservedBytes))
             {
                 return false;
             }
 
-            AdvanceHead(page.Result.Last);
-            AdvanceHead(page.Result.ReadAt);
+            RaiseHighestPosition(page.Result.Last);
+            RaiseHighestPosition(page.Result.ReadAt);
+
+            // A page without changes takes no memory, so the cache need not track it.
             if (page.Bytes > 0)
             {
-                Store(page, watchers);
+                StoreAndHold(page, watchers);
             }
 
-            ServeQueue();
+            GrantMemoryToWaitingReads();
             return true;
         }
     }
 
     /// <summary>Releases memory that was reserved for a read.</summary>
-    public void Release(long reserved)
+    public void Release(long reservedBytes)
     {
         lock (_gate)
         {
-            _bytes -= reserved;
-            ServeQueue();
+            _usedBytes -= reservedBytes;
+            GrantMemoryToWaitingReads();
         }
     }
 
@@ -124,31 +131,35 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
             _holders.Remove(watcher.Node);
             if (!watcher.IsEvicted)
             {
+                // EvictSlowest has already subtracted an evicted watcher.
                 page.ActiveHolders--;
             }
 
             page.Holders--;
             if (page.Holders == 0)
             {
-                Retain(page);
-                ServeQueue();
+                RetainOrFree(page);
+                GrantMemoryToWaitingReads();
             }
         }
     }
 
-    /// <summary>Reserves memory. Returns false after a timeout.</summary>
+    /// <summary>
+    /// Reserves memory for a read. If none is left, waits and evicts slow streams. Returns false after
+    /// <see cref="ServerOptions.ChangeMemoryTimeout"/>, or if the process is stopping.
+    /// </summary>
     public async Task<bool> AcquireAsync(long bytes)
     {
         LinkedListNode<WaitingRead> waiting;
         lock (_gate)
         {
-            if (_queue.Count == 0 && TryReserve(bytes))
+            if (_waitingReads.Count == 0 && TryReserve(bytes))
             {
                 return true;
             }
 
             var granted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            waiting = _queue.AddLast(new WaitingRead(bytes, granted));
+            waiting = _waitingReads.AddLast(new WaitingRead(bytes, granted));
         }
 
         long started = time.GetTimestamp();
@@ -172,7 +183,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
 
                     if (stopping.IsCancellationRequested || time.GetElapsedTime(started) >= options.ChangeMemoryTimeout)
                     {
-                        _queue.Remove(waiting);
+                        _waitingReads.Remove(waiting);
                         return false;
                     }
                 }
@@ -180,16 +191,17 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
         }
     }
 
-    private void AdvanceHead(LogPosition position)
+    private void RaiseHighestPosition(LogPosition position)
     {
-        if (position > _head)
+        if (position > _highestPosition)
         {
-            _head = position;
+            _highestPosition = position;
         }
     }
 
-    private void Store(FeedPage page, IEnumerable<ChangeWatcher> watchers)
+    private void StoreAndHold(FeedPage page, IEnumerable<ChangeWatcher> watchers)
     {
+        // Other streams may find the page only if it moves them forward. Otherwise they would get it again and again.
         if (page.AdvancesPosition)
         {
             _pages[page.From] = page;
@@ -202,7 +214,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
 
         if (page.Holders == 0)
         {
-            Retain(page);
+            RetainOrFree(page);
         }
     }
 
@@ -221,8 +233,9 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
         _holders.AddLast(watcher.Node);
     }
 
-    // Keeps a page without holders for a short time if other streams can find it. Otherwise frees its memory.
-    private void Retain(FeedPage page)
+    // Handles a page that has no holders. If other streams can still find it in _pages, retains it for RetentionTime.
+    // Otherwise frees its memory at once.
+    private void RetainOrFree(FeedPage page)
     {
         page.ReleasedAt = time.GetTimestamp();
         if (_pages.GetValueOrDefault(page.From) == page)
@@ -236,7 +249,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
         }
         else
         {
-            _bytes -= page.Bytes;
+            _usedBytes -= page.Bytes;
         }
     }
 
@@ -251,7 +264,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
             lock (_gate)
             {
                 DropExpired();
-                ServeQueue();
+                GrantMemoryToWaitingReads();
                 hasPages = _retained.Count > 0;
             }
         }
@@ -268,54 +281,57 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
     private void Drop(LinkedListNode<FeedPage> node)
     {
         _retained.Remove(node);
-        _bytes -= node.Value.Bytes;
+        _usedBytes -= node.Value.Bytes;
         if (_pages.GetValueOrDefault(node.Value.From) == node.Value)
         {
             _pages.Remove(node.Value.From);
         }
     }
 
-    // Reserves bytes, which replace an earlier reservation. A page that is larger than the limit fits if it is alone.
-    private bool TryReserve(long bytes, long replaced = 0)
+    // Reserves bytes instead of an earlier reservation of replacedBytes. Drops retained pages to make room. More bytes
+    // than the limit are granted if no other memory is in use. Otherwise such a page could never be sent.
+    private bool TryReserve(long bytes, long replacedBytes = 0)
     {
-        while (_bytes + bytes - replaced > options.MaxWatchedBytes && _retained.First is { } oldest)
+        while (_usedBytes + bytes - replacedBytes > options.MaxWatchedBytes && _retained.First is { } oldest)
         {
             Drop(oldest);
         }
 
-        bool isAlone = _bytes <= replaced;
-        if (!isAlone && _bytes + bytes - replaced > options.MaxWatchedBytes)
+        bool isAlone = _usedBytes <= replacedBytes;
+        if (!isAlone && _usedBytes + bytes - replacedBytes > options.MaxWatchedBytes)
         {
             return false;
         }
 
-        _bytes += bytes - replaced;
+        _usedBytes += bytes - replacedBytes;
         return true;
     }
 
-    private void ServeQueue()
+    private void GrantMemoryToWaitingReads()
     {
-        while (_queue.First is { } first && TryReserve(first.Value.Bytes))
+        while (_waitingReads.First is { } first && TryReserve(first.Value.Bytes))
         {
-            _queue.Remove(first);
+            _waitingReads.Remove(first);
             first.Value.Granted.SetResult();
         }
     }
 
-    // Ends streams that have held a page too long, slowest first, until the first read in the queue will fit.
+    // Ends streams that have held a page for ChangeHoldGrace or longer, the longest first. Stops when the pages that
+    // lose all their holders add up to the memory that the first waiting read needs. That memory becomes free only
+    // later, when the ended streams release their pages.
     private void EvictSlowest()
     {
         lock (_gate)
         {
-            var freed = new HashSet<FeedPage>();
-            long needed = _queue.First?.Value.Bytes ?? 0;
+            var pagesToBeFreed = new HashSet<FeedPage>();
+            long neededBytes = _waitingReads.First?.Value.Bytes ?? 0;
             for (LinkedListNode<ChangeWatcher>? node = _holders.First; node is not null; node = node.Next)
             {
                 ChangeWatcher watcher = node.Value;
                 FeedPage page = watcher.Page!;
                 if (
                     time.GetElapsedTime(watcher.HeldSince) < options.ChangeHoldGrace
-                    || freed.Sum(static page => page.Bytes) >= needed
+                    || pagesToBeFreed.Sum(static freed => freed.Bytes) >= neededBytes
                 )
                 {
                     break;
@@ -329,7 +345,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
 
                 if (page.ActiveHolders == 0)
                 {
-                    freed.Add(page);
+                    pagesToBeFreed.Add(page);
                 }
             }
         }

@@ -3,7 +3,7 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Server.Http.Changes;
 
-/// <summary>The position of one stream of changes, and its reads.</summary>
+/// <summary>Reads the pages for one stream of changes, and keeps the position that the stream has reached.</summary>
 internal sealed class ChangeSource(
     IDiststore diststore,
     ChangeFeed feed,
@@ -14,7 +14,10 @@ internal sealed class ChangeSource(
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>The last change that was sent, or the position up to which the log was scanned.</summary>
+    /// <summary>
+    /// The resume token of the last change that was sent, or of the later position through which the log had no change
+    /// for this stream.
+    /// </summary>
     public ResumeToken Position { get; private set; } = since;
 
     /// <summary>Advances the position to a change. Returns false if the change is not newer.</summary>
@@ -56,21 +59,25 @@ internal sealed class ChangeSource(
     /// <summary>Releases the last page.</summary>
     public void Release() => feed.Release(watcher);
 
-    /// <summary>Returns the end of the primary's log, or the maximum position if no primary responds.</summary>
+    /// <summary>
+    /// Returns the primary's applied position, at which a stream that is not live ends. If no primary responds, returns
+    /// the maximum position; the stream then ends when a read finds no further change.
+    /// </summary>
     public async ValueTask<LogPosition> GetEndAsync()
     {
-        // Every listing has the position of the log, so the shortest one is enough.
-        ListResult keys = await diststore.ListAsync(
+        // Every listing of keys reports the primary's applied position, so a listing of one key is enough.
+        ListResult listing = await diststore.ListAsync(
             new ListQuery(Prefix: "", After: null, Limit: 1),
             cancellationToken
         );
-        return keys.IsAvailable ? keys.Position : new LogPosition(long.MaxValue, long.MaxValue);
+        return listing.IsAvailable ? listing.Position : new LogPosition(long.MaxValue, long.MaxValue);
     }
 
     /// <summary>Waits before a retry, or until the stream ends.</summary>
     public async Task PauseAsync(TimeProvider time) =>
         await Task.Delay(RetryPause, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
+    // ReadAt is the applied position at the time of the read. Through is the position up to which the read scanned.
     private static bool ReachesEndOfLog(ChangesResult result) =>
         result.Outcome == ChangesOutcome.Page && result.ReadAt != LogPosition.Zero && result.Through >= result.ReadAt;
 }

@@ -5,7 +5,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Http.Changes;
 
-/// <summary>Sends changes to one client.</summary>
+/// <summary>
+/// Sends changes to one client. A <i>live</i> stream goes on with new changes; any other ends at a given position.
+/// </summary>
 internal sealed partial class ChangeStream(
     ChangeSource source,
     ChangeFormat format,
@@ -15,32 +17,36 @@ internal sealed partial class ChangeStream(
     ILogger logger
 )
 {
-    // If a long poll returns an empty page faster than this, the server has not waited.
+    // If a long poll returns an empty page faster than this, the node that answered did not wait for a change.
     private static readonly TimeSpan MinWait = TimeSpan.FromMilliseconds(50);
 
     private static readonly TimeSpan MinTimeout = TimeSpan.FromMilliseconds(1);
 
     /// <summary>
-    /// Sends changes up to a position, or without an end if <paramref name="until"/> is null. Returns false if it could
-    /// not reach the position.
+    /// Sends changes up to <paramref name="until"/>. If that is null, the stream is live: it runs until it is
+    /// cancelled, or until its reads have failed for too long. Returns true if the response may end cleanly: the stream
+    /// is live, has reached its end, or has told the client that its position is gone. Returns false if the client
+    /// would miss changes without knowing it.
     /// </summary>
     public async Task<bool> RunAsync(LogPosition? until, CancellationToken cancellationToken)
     {
         bool isLive = until is null;
-        long respondedAt = time.GetTimestamp();
+        long lastSuccessAt = time.GetTimestamp();
+
+        // The first read does not wait for a change. The later reads of a live stream are long polls.
         TimeSpan wait = TimeSpan.Zero;
         while (true)
         {
             // A live stream must not wait beyond its next heartbeat.
-            TimeSpan timeout = isLive ? TimeUntilHeartbeat() : Timeout.InfiniteTimeSpan;
-            bool isHeartbeatSooner = isLive && timeout < wait;
-            TimeSpan pollWait = isHeartbeatSooner ? timeout : wait;
+            TimeSpan readTimeout = isLive ? TimeUntilHeartbeat() : Timeout.InfiniteTimeSpan;
+            bool isHeartbeatSooner = isLive && readTimeout < wait;
+            TimeSpan pollWait = isHeartbeatSooner ? readTimeout : wait;
             long startedAt = time.GetTimestamp();
-            FeedPage? page = await source.ReadAsync(pollWait, timeout);
+            FeedPage? page = await source.ReadAsync(pollWait, readTimeout);
             bool isEmpty = page?.Result.Count == 0;
             bool returnedEarly = pollWait > MinWait && isEmpty && time.GetElapsedTime(startedAt) < MinWait;
 
-            ResumeToken before = source.Position;
+            ResumeToken positionBefore = source.Position;
             await SendAsync(page);
             source.Release();
             if (page?.Result.Outcome == ChangesOutcome.Gone)
@@ -48,8 +54,9 @@ internal sealed partial class ChangeStream(
                 return true;
             }
 
-            // A page whose changes were all skipped counts as a failed read.
-            bool hasMoved = source.Position != before;
+            // SendAsync skips changes that are not newer than the stream's position. If it has skipped all changes of a
+            // page, the position has not moved, and the read counts as failed.
+            bool hasMoved = source.Position != positionBefore;
             bool isPage = page?.Result.Outcome == ChangesOutcome.Page;
             bool hasSucceeded = isPage && (hasMoved || isEmpty);
             if (hasSucceeded)
@@ -60,15 +67,17 @@ internal sealed partial class ChangeStream(
                     return true;
                 }
 
-                // A slow response counts too. Only the time without any response is limited.
-                respondedAt = time.GetTimestamp();
+                // ChangeSourceTimeout counts from the end of the last successful read. So it limits only the time
+                // without a success, and a slow read that succeeds does not end the stream.
+                lastSuccessAt = time.GetTimestamp();
             }
 
             if (
                 cancellationToken.IsCancellationRequested
-                || time.GetElapsedTime(respondedAt) > options.ChangeSourceTimeout
+                || time.GetElapsedTime(lastSuccessAt) > options.ChangeSourceTimeout
             )
             {
+                // A live stream has no end to reach, and its client resumes. Any other stream is incomplete.
                 return isLive;
             }
 
@@ -90,9 +99,11 @@ internal sealed partial class ChangeStream(
         return remaining > MinTimeout ? remaining : MinTimeout;
     }
 
+    // Sends the changes of a page, or the message "gone", or a heartbeat if one is due. The page is null if the read
+    // has timed out.
     private async ValueTask SendAsync(FeedPage? page)
     {
-        int sent = 0;
+        int sentChanges = 0;
         if (page is not null && page.Result.Count > 0)
         {
             FormattedPage changes = await page.FormatAsync(format);
@@ -101,7 +112,7 @@ internal sealed partial class ChangeStream(
                 if (source.TryAdvance(changes.IdOf(i)))
                 {
                     await changes.SendAsync(i, sink);
-                    sent++;
+                    sentChanges++;
                 }
                 else
                 {
@@ -117,7 +128,7 @@ internal sealed partial class ChangeStream(
         }
 
         bool isGone = page?.Result.Outcome == ChangesOutcome.Gone;
-        bool isHeartbeatDue = sent == 0 && sink.TimeSinceFlush >= options.ChangeHeartbeat;
+        bool isHeartbeatDue = sentChanges == 0 && sink.TimeSinceFlush >= options.ChangeHeartbeat;
         if (isGone)
         {
             await sink.WriteAsync(format.Gone);
@@ -127,7 +138,7 @@ internal sealed partial class ChangeStream(
             await sink.WriteAsync(format.Heartbeat(source.Position));
         }
 
-        if (isGone || isHeartbeatDue || sent > 0)
+        if (isGone || isHeartbeatDue || sentChanges > 0)
         {
             await sink.FlushAsync();
         }

@@ -2,12 +2,14 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Server.Http.Changes;
 
-/// <summary>One stream of changes. Guarded by the lock of the <see cref="ChangePageCache"/>.</summary>
+/// <summary>
+/// Represents one stream of changes in the <see cref="ChangePageCache"/>. Guarded by the lock of that cache.
+/// </summary>
 internal sealed class ChangeWatcher
 {
     private readonly CancellationTokenSource _ended;
 
-    /// <summary>Creates a watcher, whose stream ends with <paramref name="ended"/>.</summary>
+    /// <summary>Creates a watcher. Cancelling <paramref name="ended"/> ends its stream.</summary>
     public ChangeWatcher(CancellationTokenSource ended, ChangeFilter filter = default)
     {
         _ended = ended;
@@ -18,7 +20,9 @@ internal sealed class ChangeWatcher
     /// <summary>The changes that the stream shows.</summary>
     public ChangeFilter Filter { get; }
 
-    /// <summary>True if the last read scanned the whole log. Used only by the stream, without the lock.</summary>
+    /// <summary>
+    /// True if the stream's last read reached the end of the log. Used only by the stream, without the lock.
+    /// </summary>
     public bool HasSeenAll { get; set; }
 
     /// <summary>The entry of this watcher in the cache's linked list of holders.</summary>
@@ -33,12 +37,13 @@ internal sealed class ChangeWatcher
     /// <summary>True if the stream was ended to free memory for others. Any thread can read it.</summary>
     public bool IsEvicted { get; private set; }
 
+    /// <summary>Ends the stream, so that it releases its page.</summary>
     public void Evict()
     {
         IsEvicted = true;
 
-        // Cancels on another thread, so that no callback runs under the lock. The token source cannot be disposed yet,
-        // because the stream releases its page first.
+        // Cancels on another thread, so that no callback runs under the cache's lock. The stream cannot have disposed
+        // of _ended yet: it first releases its page, and that needs the same lock.
         _ = _ended.CancelAsync();
     }
 }

@@ -4,18 +4,20 @@ using Diststore.Server.Http.Responses;
 
 namespace Diststore.Server.Http.Changes;
 
-/// <summary>A result of the store, shared by all streams that read the same changes.</summary>
+/// <summary>
+/// A page of changes, or the failure of their read. All streams with the same position and filter share it.
+/// </summary>
 internal sealed class FeedPage
 {
     // The size of a formatted change without its key, media type and value.
     private const int FormatOverheadBytes = 256;
 
-    // Server-sent events and lines of JSON.
+    // A page can be formatted twice: as server-sent events, and as lines of JSON.
     private const int FormatCount = 2;
 
     private readonly Lock _gate = new();
-    private TaskCompletionSource<FormattedPage>? _events; // guarded by _gate
-    private TaskCompletionSource<FormattedPage>? _lines; // guarded by _gate
+    private TaskCompletionSource<FormattedPage>? _asServerSentEvents; // guarded by _gate
+    private TaskCompletionSource<FormattedPage>? _asJsonLines; // guarded by _gate
 
     /// <summary>Creates a page. <paramref name="readAt"/> is the timestamp at which the read began.</summary>
     public FeedPage(FeedPoint from, ChangesResult result, long readAt)
@@ -33,22 +35,28 @@ internal sealed class FeedPage
     /// <summary>The result of the store.</summary>
     public ChangesResult Result { get; }
 
-    /// <summary>The timestamp at which the read began.</summary>
+    /// <summary>
+    /// The timestamp at which the read began. It is a time, unlike <see cref="ChangesResult.ReadAt"/>.
+    /// </summary>
     public long ReadAt { get; }
 
-    /// <summary>The maximum memory of the page, in bytes: the entries and both formats.</summary>
+    /// <summary>The maximum memory of the page, in bytes: its entries, and their text in both formats.</summary>
     public long Bytes { get; }
 
     /// <summary>The entry of this page in the cache's linked list of released pages.</summary>
     public LinkedListNode<FeedPage> Node { get; }
 
-    /// <summary>True if the page moves a stream forward.</summary>
+    /// <summary>
+    /// True if the read has scanned the log, or found a change, beyond the position at which it began.
+    /// </summary>
     public bool AdvancesPosition => Result.Through > From.Since.Position || Result.Last > From.Since.Position;
 
     /// <summary>The number of streams that hold the page. Guarded by the cache's lock.</summary>
     public int Holders { get; set; }
 
-    /// <summary>The number of holders that are not evicted. Guarded by the cache's lock.</summary>
+    /// <summary>
+    /// The number of holders that the cache has not evicted (ended) to free memory. Guarded by the cache's lock.
+    /// </summary>
     public int ActiveHolders { get; set; }
 
     /// <summary>The timestamp at which the last holder released the page. Guarded by the cache's lock.</summary>
@@ -61,7 +69,7 @@ internal sealed class FeedPage
         lock (_gate)
         {
             bool isEvents = format == ChangeFormat.Events;
-            TaskCompletionSource<FormattedPage>? earlier = isEvents ? _events : _lines;
+            TaskCompletionSource<FormattedPage>? earlier = isEvents ? _asServerSentEvents : _asJsonLines;
             if (earlier is not null)
             {
                 return earlier.Task;
@@ -70,11 +78,11 @@ internal sealed class FeedPage
             formatted = new TaskCompletionSource<FormattedPage>(TaskCreationOptions.RunContinuationsAsynchronously);
             if (isEvents)
             {
-                _events = formatted;
+                _asServerSentEvents = formatted;
             }
             else
             {
-                _lines = formatted;
+                _asJsonLines = formatted;
             }
         }
 
@@ -135,7 +143,7 @@ internal sealed class FormattedPage
         var page = new FormattedPage(result.Count);
         for (int i = 0; i < result.Count; i++)
         {
-            // A result without values has heads instead of entries.
+            // If the filter omits values, the result has Heads (entries without their values) instead of Entries.
             EntryHead head = result.Heads?[i] ?? EntryHead.Of(result.Entries[i]);
             byte[]? value = result.Heads is null ? result.Entries[i].Value : null;
             ResumeToken token = result.TokenAt(head.Version);
@@ -146,6 +154,7 @@ internal sealed class FormattedPage
         return page;
     }
 
+    /// <summary>Returns the resume token of a change, which the client sees as its id.</summary>
     public ResumeToken IdOf(int index) => _changes[index].Token;
 
     /// <summary>Sends one change.</summary>
@@ -185,6 +194,8 @@ internal sealed class ChunkedBuffer : IBufferWriter<byte>
         if (freeBytes < Math.Max(sizeHint, 1))
         {
             long length = Length;
+
+            // The new chunk is as long as all earlier data, so the capacity doubles until chunks reach their maximum.
             long size = Math.Clamp(length, Math.Max(sizeHint, FirstChunkBytes), MaxChunkBytes);
             _chunks.Add((length, new byte[size]));
             _usedInLast = 0;

@@ -49,8 +49,8 @@ internal static class DashboardRoutes
 
     private static Task PrepareRequestAsync(HttpContext context, RequestDelegate next)
     {
-        // The links of the dashboard need the final slash. The file server would redirect to an absolute URL, which is
-        // wrong behind a proxy.
+        // The relative links of the dashboard work only under "/ui/", with the final slash. The file server would
+        // redirect "/ui" itself, but to an absolute URL, whose host and scheme are wrong behind a proxy.
         if (context.Request.Path == Root)
         {
             return RedirectAsync(context);

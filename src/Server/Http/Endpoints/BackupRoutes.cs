@@ -10,7 +10,8 @@ namespace Diststore.Server.Http.Endpoints;
 /// <summary><c>POST /v1/cluster/backup</c>: streams a consistent snapshot of a master while writes continue.</summary>
 internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
 {
-    // A slower client is disconnected. Otherwise the master would hold its snapshot forever.
+    // A client that takes longer to read one part of the backup is disconnected. Otherwise the master could hold its
+    // snapshot forever.
     private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(20);
 
     public Task InvokeAsync(HttpContext context, RequestTarget target)
@@ -25,8 +26,8 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
 
     private async Task BackUpAsync(HttpContext context)
     {
-        // This call is not cancelled with the request. Otherwise the backup's id, which is needed to end it, could be
-        // lost.
+        // This call is not cancelled with the request. Otherwise the master could start a backup whose id never arrives
+        // here, and EndBackupAsync needs that id.
         BackupStart start = await nodes.StartBackupAsync();
         if (start.Outcome != BackupOutcome.Started)
         {
@@ -64,13 +65,14 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
             byte[]? bytes = part.Bytes;
             if (bytes is null)
             {
-                // The backup has failed, but the status may have been sent. The client sees a broken connection
-                // instead.
+                // The backup has failed, but the status 200 may have been sent already. A broken connection tells the
+                // client that the backup is incomplete.
                 context.Abort();
                 return false;
             }
 
-            if (bytes.Length == 0)
+            bool isEndOfBackup = bytes.Length == 0;
+            if (isEndOfBackup)
             {
                 return true;
             }

@@ -15,8 +15,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary>
-/// <c>GET /v1/changes</c>: streams each key's latest change after a position in log order, then new changes as they are
-/// committed.
+/// <c>GET /v1/changes</c>: streams each key's latest change after a position, in log order. A <i>live</i> stream, the
+/// default, then goes on with new changes as they are committed. With <c>live=false</c> the stream ends instead.
 /// </summary>
 internal sealed partial class ChangeRoutes(
     IDiststore diststore,
@@ -67,7 +67,8 @@ internal sealed partial class ChangeRoutes(
         return ServeWithinLimitsAsync(context, since, filter, isLive: live != "false");
     }
 
-    // Returns the error if the request's token cannot read any key of the filter, or null.
+    // Limits the filter to the keys that the request's bearer token may read. Returns the error if that leaves no key,
+    // or null.
     private static ApiProblem? NarrowToTokenPrefix(HttpContext context, ref ChangeFilter filter)
     {
         if (filter.IsKey)
@@ -112,7 +113,8 @@ internal sealed partial class ChangeRoutes(
         return problem is null;
     }
 
-    // A browser that reconnects sends its position in Last-Event-ID. The URL still has its first position.
+    // Returns the position after which the stream begins. The header Last-Event-ID wins over the parameter "since": a
+    // browser that reconnects sends its current position in the header, while its URL still has the first position.
     private static bool TryGetSince(
         HttpRequest request,
         string? parameter,
@@ -153,6 +155,7 @@ internal sealed partial class ChangeRoutes(
             return;
         }
 
+        // Streams of changes also share a second limit with the subscribers of the Redis protocol.
         if (!connections.TryAddSubscriber())
         {
             Interlocked.Decrement(ref _openStreams);
@@ -167,7 +170,8 @@ internal sealed partial class ChangeRoutes(
         }
         catch (OperationCanceledException)
         {
-            // The client disconnected, or this process is stopping. If the response has started, this call aborts it.
+            // The client disconnected, the stream was evicted, or this process is stopping. If the response has
+            // started, this call aborts it. So a client can read the message only in the last case.
             await ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, "this process is stopping");
         }
         finally
@@ -211,7 +215,8 @@ internal sealed partial class ChangeRoutes(
         CancellationToken cancellationToken
     )
     {
-        // The first page decides the status. The stream reads it again from the cache.
+        // The first read only decides the status code, so its page is released unsent. The stream then reads from the
+        // same position, and usually finds that page in the cache. Without a timeout, the page cannot be null.
         FeedPage? firstPage = await source.ReadAsync(wait: TimeSpan.Zero, Timeout.InfiniteTimeSpan);
         ChangesResult first = firstPage!.Result;
         source.Release();

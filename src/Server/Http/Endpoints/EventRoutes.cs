@@ -34,7 +34,8 @@ internal sealed class EventRoutes(IClusterEvents events)
     private async Task ShowAsync(HttpContext context, int limit)
     {
         EventList latest = await events.GetEventsAsync(limit, context.RequestAborted);
-        if (latest.Node.Length == 0)
+        bool hasNodeAnswered = latest.Node.Length > 0;
+        if (!hasNodeAnswered)
         {
             await ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, "no node responds");
             return;

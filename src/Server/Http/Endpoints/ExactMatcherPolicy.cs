@@ -8,8 +8,9 @@ using Microsoft.AspNetCore.Routing.Matching;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary>
-/// Makes routing exact. By default it ignores the case and a final slash, so <c>GET /v1/kv/</c> with an empty key would
-/// return a listing. The policy also keeps <c>POST /{key}</c> away from the paths of other routes. Thread-safe.
+/// Makes routing exact. ASP.NET's routing ignores the case and a final slash, so <c>GET /v1/kv/</c> with an empty key
+/// would return a listing. The policy also keeps <c>POST /{key}</c>, which matches every path, from storing a key whose
+/// first segment belongs to another route. Thread-safe.
 /// </summary>
 internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPolicy, IEndpointSelectorPolicy
 {
@@ -21,10 +22,10 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
     /// <inheritdoc/>
     public override int Order => 0;
 
-    // All routes but the fallback, which has no methods.
+    // All routes but the fallback, which answers unmatched requests and is the only route without HTTP methods.
     private RouteEndpoint[] Routes => field ??= FindRoutes();
 
-    // The first segments of paths that cannot be keys of POST /{key}.
+    // POST /{key} does not serve a path that begins with one of these segments, like "v1" or "health".
     private HashSet<string> ReservedSegments => field ??= FindReservedSegments();
 
     /// <inheritdoc/>
@@ -53,7 +54,7 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
     public Task RefuseAsync(HttpContext context)
     {
         HttpRequest request = context.Request;
-        IEnumerable<RouteEndpoint> routes = Routes.Where(route => HasPath(route, request.Path.Value!));
+        IEnumerable<RouteEndpoint> routes = Routes.Where(route => MatchesPath(route, request.Path.Value!));
         if (request.IsRead())
         {
             // POST /{key} matches nearly every path, but a read of an unknown path must return 404 and not 405.
@@ -97,10 +98,10 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
             return true;
         }
 
-        return methods.Contains(request.Method) && HasPath(route, request.Path.Value!);
+        return methods.Contains(request.Method) && MatchesPath(route, request.Path.Value!);
     }
 
-    private bool HasPath(RouteEndpoint route, string path)
+    private bool MatchesPath(RouteEndpoint route, string path)
     {
         string pattern = PatternOf(route);
         if (pattern == RootKeyPattern)
@@ -119,13 +120,15 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
             return true;
         }
 
-        // "/get" is "/get/" with an empty key, but "/v1/kv" is a route of its own.
+        // A path without the slash before the key matches too, with an empty key: "/get" matches "/get/{**key}". The
+        // exception is a path that is a route of its own, like "/v1/kv".
         string patternBeforeSlash = pattern[..(keyStart - 1)];
         return path == patternBeforeSlash && !Routes.Select(PatternOf).Contains(path);
     }
 
-    // Compares the first segment as a lenient server would read it: decoded, in any case, after "//", "." and "..".
-    // Otherwise a misspelled request for a backup would store a key and report success.
+    // Returns true if the path begins with a reserved segment. It reads the path as a lenient server would: decoded, in
+    // upper or lower case, and with "//", "." and ".." resolved. Otherwise a misspelled request like "POST
+    // //V1/cluster/backup" would store a key and report success.
     private bool IsReserved(string path)
     {
         if (!PercentDecoder.TryDecode(path.AsSpan(1), plusIsSpace: false, "the key", out string key, out _))

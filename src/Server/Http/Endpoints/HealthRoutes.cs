@@ -13,6 +13,7 @@ internal sealed class HealthRoutes(INodeAccess nodes) : IHealthCheck
     /// <summary>Runs no check: a process that answers is alive.</summary>
     public static HealthCheckOptions Liveness => new() { Predicate = static _ => false, ResponseWriter = WriteAsync };
 
+    /// <summary>Runs the only registered check, <see cref="CheckHealthAsync"/>.</summary>
     public static HealthCheckOptions Readiness => new() { ResponseWriter = WriteAsync };
 
     /// <inheritdoc/>
@@ -23,7 +24,8 @@ internal sealed class HealthRoutes(INodeAccess nodes) : IHealthCheck
             return Task.FromResult(HealthCheckResult.Unhealthy(reason));
         }
 
-        // A cluster without writes still serves reads, so load balancers must keep the node.
+        // A cluster that refuses writes still serves reads. "Degraded" gives the status 200, so load balancers keep the
+        // node.
         if (nodes.Availability.Reason is { } notWritableReason)
         {
             return Task.FromResult(HealthCheckResult.Degraded($"ok, but not writable: {notWritableReason}"));
@@ -34,6 +36,7 @@ internal sealed class HealthRoutes(INodeAccess nodes) : IHealthCheck
 
     private static Task WriteAsync(HttpContext context, HealthReport report)
     {
+        // The report has one entry for readiness, and none for liveness. A healthy entry has no description.
         string text = report.Entries.Values.FirstOrDefault().Description ?? "ok";
         if (report.Status == HealthStatus.Unhealthy)
         {

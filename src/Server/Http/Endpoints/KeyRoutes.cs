@@ -23,7 +23,7 @@ internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
                 request.Headers,
                 target,
                 ReadScope.Replicated,
-                out ReadOptions read,
+                out ReadOptions readOptions,
                 out problem
             )
             || !ConditionalHeaders.TryRead(request.Headers, out Condition? condition, out problem)
@@ -34,15 +34,15 @@ internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
 
         if (condition is not null)
         {
-            return ReadConditionallyAsync(context, key, read, condition);
+            return ReadConditionallyAsync(context, key, readOptions, condition);
         }
 
-        return _responses.WriteAsync(context, diststore.GetAsync(key, read));
+        return _responses.WriteAsync(context, diststore.GetAsync(key, readOptions));
     }
 
-    private async Task ReadConditionallyAsync(HttpContext context, string key, ReadOptions read, Condition condition)
+    private async Task ReadConditionallyAsync(HttpContext context, string key, ReadOptions readOptions, Condition condition)
     {
-        ReadResult result = await diststore.GetAsync(key, read);
+        ReadResult result = await diststore.GetAsync(key, readOptions);
         LogPosition? version = result.Entry?.Version;
 
         // Conditions apply only to an entry that was found (RFC 9110, section 13.2.1).
@@ -56,6 +56,7 @@ internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
         }
         else
         {
+            // If-None-Match has failed: the client already has this version.
             await _responses.WriteNotModifiedAsync(context, result);
         }
     }

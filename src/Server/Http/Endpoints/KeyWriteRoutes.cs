@@ -13,7 +13,10 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace Diststore.Server.Http.Endpoints;
 
-/// <summary><c>PUT</c>, <c>DELETE</c>, <c>PATCH</c> and <c>POST /v1/kv/{key}</c>: writes of one key.</summary>
+/// <summary>
+/// Writes of one key at <c>/v1/kv/{key}</c>: <c>PUT</c> stores a value, <c>DELETE</c> deletes it, <c>PATCH</c> changes
+/// its expiry, and <c>POST</c> adds to a number.
+/// </summary>
 internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions options, MemoryLimiter memory)
 {
     public Task InvokeAsync(HttpContext context, RequestTarget target)
@@ -55,6 +58,8 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
         return context.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody;
     }
 
+    // Creates the write from the method and the query. It has no value yet, which means a delete; PutAsync adds the
+    // value of a PUT.
     private static bool TryReadOperation(
         string method,
         string key,
@@ -65,16 +70,16 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
     {
         Expiry expiry = default;
         long increment = 0;
-        Span<string?> values = [null, null];
+        Span<string?> parameters = [null, null];
         bool isValid = method switch
         {
-            "PUT" => target.TryGetParameters(["ttl", "expiresAt"], values, out problem)
-                && Expiry.TryParse(values[0], values[1], out expiry, out problem),
-            "PATCH" => target.TryGetParameters(["ttl", "expiresAt"], values, out problem)
-                && Expiry.TryParseChange(values[0], values[1], out expiry, out problem),
-            "POST" => target.TryGetParameters(["ttl", "add"], values, out problem)
-                && Expiry.TryParse(values[0], expiresAt: null, out expiry, out problem)
-                && TryParseNumber(values[1], out increment, out problem),
+            "PUT" => target.TryGetParameters(["ttl", "expiresAt"], parameters, out problem)
+                && Expiry.TryParse(parameters[0], parameters[1], out expiry, out problem),
+            "PATCH" => target.TryGetParameters(["ttl", "expiresAt"], parameters, out problem)
+                && Expiry.TryParseChange(parameters[0], parameters[1], out expiry, out problem),
+            "POST" => target.TryGetParameters(["ttl", "add"], parameters, out problem)
+                && Expiry.TryParse(parameters[0], expiresAt: null, out expiry, out problem)
+                && TryParseIncrement(parameters[1], out increment, out problem),
             _ => target.HasNoParameters(out problem),
         };
         write = null;
@@ -99,8 +104,8 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
         return isValid;
     }
 
-    // Accepts only the canonical form of a number, which is also the form of stored numbers.
-    private static bool TryParseNumber(string? text, out long number, [NotNullWhen(false)] out string? problem)
+    // Parses the parameter "add". Accepts only the form in which numbers are stored: no plus sign, no leading zeros.
+    private static bool TryParseIncrement(string? text, out long number, [NotNullWhen(false)] out string? problem)
     {
         if (text is null)
         {
@@ -143,15 +148,15 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
 
     private async Task WriteAsync(HttpContext context, Write write, string? idempotencyKey)
     {
-        IdempotencyToken? token = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write);
-        Transaction transaction = Transaction.Of(write, token) with { MaxBytes = options.MaxValueBytes };
+        IdempotencyToken? idempotencyToken = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write);
+        Transaction transaction = Transaction.Of(write, idempotencyToken) with { MaxBytes = options.MaxValueBytes };
         WriteResult result = await writer.WriteAsync(context, transaction);
         await ResponseWriter.WriteAsync(context, result, requestedNode: null, WriteSuccessAsync);
     }
 
     private static Task WriteSuccessAsync(HttpContext context, WriteResult result)
     {
-        // Only an addition has a number as its result.
+        // Only POST, which adds to a number, has a body in its response: the new number.
         if (result.Results is [var operation] && operation.Number is { } number)
         {
             byte[] body = Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));

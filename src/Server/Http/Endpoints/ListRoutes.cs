@@ -16,7 +16,8 @@ internal sealed class ListRoutes(IDiststore diststore)
 {
     private const int DefaultLimit = 100;
 
-    // An estimate of the JSON around the keys, and of the JSON of each key without its value.
+    // Estimates the size of the JSON around the list of keys, and also that of one listed key without its value. It
+    // only sets the first capacity of a buffer.
     private const int OverheadBytes = 128;
 
     public Task InvokeAsync(HttpContext context, RequestTarget target)
@@ -36,7 +37,7 @@ internal sealed class ListRoutes(IDiststore diststore)
         string? count = parameters[5];
         IHeaderDictionary headers = context.Request.Headers;
         if (
-            !ConsistencyHeaders.TryRead(headers, consistency, ReadScope.Replicated, out ReadOptions read, out problem)
+            !ConsistencyHeaders.TryRead(headers, consistency, ReadScope.Replicated, out ReadOptions readOptions, out problem)
             || !TryGetFields(values, count, out ListFields fields, out problem)
             || !TryGetLimit(limitText, fields, out int limit, out problem)
         )
@@ -49,8 +50,9 @@ internal sealed class ListRoutes(IDiststore diststore)
             return Problems.WriteAsync(context, denied);
         }
 
-        // Pages come from the primary, so a strong read meets any other freshness requirement too.
-        return ListAsync(context, new ListQuery(prefix, after, limit, IsStrong: !read.AcceptsAnyCopy, fields));
+        // A listing is either normal or strong. If the request asks for any consistency but the default, such as a
+        // maximum age, it gets a strong listing, which meets every such requirement.
+        return ListAsync(context, new ListQuery(prefix, after, limit, IsStrong: !readOptions.AcceptsAnyCopy, fields));
     }
 
     private static bool TryGetFields(
@@ -121,9 +123,9 @@ internal sealed class ListRoutes(IDiststore diststore)
     private static byte[] CountJson(ListResult page) =>
         JsonText.Serialize(new CountResponse(page.Count, page.ValueBytes, page.Next));
 
-    private static int EstimateJsonBytes(ListedKey key)
+    private static int EstimateJsonBytes(ListedKey listed)
     {
-        int base64Bytes = 4 * (key.Value?.Length ?? 0) / 3;
+        int base64Bytes = 4 * (listed.Value?.Length ?? 0) / 3;
         return OverheadBytes + base64Bytes;
     }
 
@@ -135,17 +137,17 @@ internal sealed class ListRoutes(IDiststore diststore)
         void Write(Utf8JsonWriter json)
         {
             json.WriteStartArray("keys");
-            foreach (ListedKey key in page.Keys)
+            foreach (ListedKey listed in page.Keys)
             {
                 json.WriteStartObject();
-                json.WriteString("key", key.Key);
-                json.WriteString("version", key.Version.ToString());
-                json.WriteNumber("size", key.SizeBytes);
-                json.WriteString("contentType", KnownHeaders.MediaTypeOf(key.ContentType));
-                json.WriteString("expiresAt", key.ExpiresAt is { } at ? Rfc3339.Format(at) : null);
+                json.WriteString("key", listed.Key);
+                json.WriteString("version", listed.Version.ToString());
+                json.WriteNumber("size", listed.SizeBytes);
+                json.WriteString("contentType", KnownHeaders.MediaTypeOf(listed.ContentType));
+                json.WriteString("expiresAt", listed.ExpiresAt is { } at ? Rfc3339.Format(at) : null);
                 if (fields == ListFields.Values)
                 {
-                    json.WriteBase64String("value", key.Value);
+                    json.WriteBase64String("value", listed.Value);
                 }
 
                 json.WriteEndObject();
@@ -153,6 +155,8 @@ internal sealed class ListRoutes(IDiststore diststore)
 
             json.WriteEndArray();
             json.WriteString("next", page.Next);
+
+            // The client can pass this position to GET /v1/changes, to get the changes after this page was read.
             json.WriteString("id", page.Position.ToString());
         }
     }

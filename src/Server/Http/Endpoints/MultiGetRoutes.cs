@@ -43,7 +43,7 @@ internal sealed class MultiGetRoutes(
                 headers,
                 target,
                 ReadScope.Replicated,
-                out ReadOptions read,
+                out ReadOptions readOptions,
                 out string? problem
             )
         )
@@ -51,10 +51,10 @@ internal sealed class MultiGetRoutes(
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        return ParseAndReadAsync(context, read);
+        return ParseAndReadAsync(context, readOptions);
     }
 
-    private async Task ParseAndReadAsync(HttpContext context, ReadOptions read)
+    private async Task ParseAndReadAsync(HttpContext context, ReadOptions readOptions)
     {
         string[]? keys = null;
         using (MemoryLease lease = memory.OpenForBody(context.Request.ContentLength))
@@ -73,7 +73,7 @@ internal sealed class MultiGetRoutes(
             }
         }
 
-        await ReadAsync(context, new MultiGetRequest(keys, read));
+        await ReadAsync(context, new MultiGetRequest(keys, readOptions));
     }
 
     private async Task ReadAsync(HttpContext context, MultiGetRequest query)
@@ -84,6 +84,8 @@ internal sealed class MultiGetRoutes(
         }
 
         MultiGetResult result = await diststore.ReadManyAsync(query, context.RequestAborted);
+
+        // "Found" means here that the whole read has succeeded, even if some keys do not exist.
         if (result.Read.Outcome != ReadOutcome.Found)
         {
             await _responses.WriteResultAsync(context, result.Read);
@@ -102,33 +104,36 @@ internal sealed class MultiGetRoutes(
         headers.CacheControl = KnownHeaders.NoStore;
         ResponseWriter.SetSandboxHeaders(headers);
         NodeHeaders.Set(headers, result.Read);
-        int bytes = ResponseOverheadBytes + result.Entries.Select((entry, i) => MaxJsonBytes(keys[i], entry)).Sum();
-        if (bytes > ResponseWriter.PieceBytes)
+        int maxBodyBytes = ResponseOverheadBytes + result.Entries.Select((entry, i) => MaxJsonBytes(keys[i], entry)).Sum();
+        if (maxBodyBytes > ResponseWriter.PieceBytes)
         {
-            return SendLargeAsync(context, query, result, bytes);
+            return SendLargeAsync(context, query, result, maxBodyBytes);
         }
 
-        ReadOnlyMemory<byte> body = JsonText.WriteObject(json => Write(json, keys, result), bytes);
+        ReadOnlyMemory<byte> body = JsonText.WriteObject(json => WriteEntries(json, keys, result), maxBodyBytes);
         return ResponseWriter.SendAsync(context, body, ignoresMemoryLimit: false);
     }
 
-    // Reserves the memory before it creates the response.
-    private async Task SendLargeAsync(HttpContext context, MultiGetRequest query, MultiGetResult result, int bytes)
+    // Reserves memory for the largest possible body and for Kestrel's buffer, before it creates the body. If the memory
+    // is not available, the keys are read again after a wait, so the waiting request holds no values.
+    private async Task SendLargeAsync(HttpContext context, MultiGetRequest query, MultiGetResult result, int maxBodyBytes)
     {
         using MemoryLease lease = MemoryWait.Open(context, memory);
-        int neededBytes = bytes + ResponseWriter.BufferedBytes;
+        int neededBytes = maxBodyBytes + ResponseWriter.BufferedBytes;
         if (!lease.TryHold(neededBytes))
         {
             await MemoryWait.RetryOrRejectAsync(context, neededBytes, retry: () => ReadAsync(context, query));
             return;
         }
 
-        ReadOnlyMemory<byte> body = JsonText.WriteObject(json => Write(json, query.Keys, result), bytes);
-        lease.Release(bytes - body.Length);
+        ReadOnlyMemory<byte> body = JsonText.WriteObject(json => WriteEntries(json, query.Keys, result), maxBodyBytes);
+
+        // The real size is known now, so release what was reserved in excess.
+        lease.Release(maxBodyBytes - body.Length);
         await ResponseWriter.SendAsync(context, body, lease);
     }
 
-    private static void Write(Utf8JsonWriter json, string[] keys, MultiGetResult result)
+    private static void WriteEntries(Utf8JsonWriter json, string[] keys, MultiGetResult result)
     {
         json.WriteStartArray("entries");
         for (int i = 0; i < result.Entries.Count; i++)
@@ -160,7 +165,8 @@ internal sealed class MultiGetRoutes(
         }
     }
 
-    // An int is enough, because a response has at most about 20 MiB, or one value of the maximum size.
+    // Returns an upper bound for the size of an entry's JSON. The sum of these bounds fits into an int, because a
+    // response has at most about 20 MiB, or one value of the maximum size.
     private static int MaxJsonBytes(string key, Entry? entry)
     {
         if (entry is null)

@@ -24,16 +24,19 @@ internal sealed class NodeKeyRoutes(
     IHostApplicationLifetime lifetime
 )
 {
-    // Memory for a page of 1 MiB of keys: 2 MiB of strings, and the lines made of them.
+    // The memory that is reserved for one page. A page has up to 1 MiB of keys as UTF-8, which take 2 MiB as .NET
+    // strings. The third MiB is for the lines of the response.
     private const long PageBytes = 3 * 1024 * 1024;
 
     // Lines are sent in pieces of about this size.
     private const int PieceBytes = 8 * 1024;
 
+    // The code points on both sides of the range of UTF-16 surrogates, which cannot occur in a key.
     private const int LastBeforeSurrogates = 0xD7FF;
     private const int FirstAfterSurrogates = 0xE000;
 
-    // A listing waits for memory longer than the limiter needs to disconnect slow clients.
+    // The maximum wait for the memory of a page. It is longer than the limiter needs to detect and disconnect slow
+    // clients, whose memory then becomes free.
     private static readonly TimeSpan MemoryTimeout = 3 * MemoryLimiter.GracePeriod;
 
     private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(200);
@@ -66,7 +69,8 @@ internal sealed class NodeKeyRoutes(
         }
         catch (Exception exception) when (exception is OperationCanceledException or ClientTooSlowException)
         {
-            // The client disconnected or reads nothing, or this process is stopping.
+            // The client disconnected or reads nothing, or this process is stopping. If the response has started, this
+            // call aborts it. So a client can read the message only in the last case.
             await ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, "this process is stopping");
         }
         finally
@@ -87,8 +91,10 @@ internal sealed class NodeKeyRoutes(
         {
             // Each page has its own lease, so the listing holds no memory while it waits for memory.
             using MemoryLease lease = memory.Open(MemoryUse.Response);
-            long bytes = Math.Min(PageBytes, memory.MaxBytes / 2);
-            if (!await lease.AcquireAsync(bytes, MemoryTimeout, ended.Token))
+
+            // Responses can use only half of the memory limit, so a larger reservation would fail.
+            long reservedBytes = Math.Min(PageBytes, memory.MaxBytes / 2);
+            if (!await lease.AcquireAsync(reservedBytes, MemoryTimeout, ended.Token))
             {
                 // If the response has started, this aborts it. A clean end would mean that the client has all keys.
                 await Problems.WriteAsync(context, ApiProblem.Busy);
@@ -110,13 +116,14 @@ internal sealed class NodeKeyRoutes(
     {
         string? prefix = RequestAccess.PrefixOf(context);
         KeysResult page;
-        if (start.After is null)
+        bool isFirstPage = start.After is null;
+        if (isFirstPage)
         {
             page = await ReadAsync(start.Node, after: null, prefix, cancellationToken);
         }
         else
         {
-            page = await ReadWithRetriesAsync(start.Node, start.After, prefix, cancellationToken);
+            page = await ReadWithRetriesAsync(start.Node, start.After!, prefix, cancellationToken);
         }
 
         if (page.Outcome != KeysOutcome.Page)
@@ -126,7 +133,7 @@ internal sealed class NodeKeyRoutes(
             return null;
         }
 
-        if (start.After is null)
+        if (isFirstPage)
         {
             ResponseWriter.SetStreamHeaders(context, KnownHeaders.PlainText!, page.Node);
             if (context.Request.IsHead())
@@ -168,11 +175,12 @@ internal sealed class NodeKeyRoutes(
 
         await sink.WriteAsync(lines.WrittenMemory);
 
-        // Kestrel must have all bytes before the lease ends.
+        // The lease ends after this page. Flush first, so that the wait for a slow client still counts against it.
         await sink.FlushAsync();
     }
 
-    // Retries while the node is busy. Otherwise new listings could abort those that have started.
+    // Reads a page after the first one, and retries while the node is busy. A failure would abort the response, which
+    // has started. So without retries, the load of new listings could break those that are under way.
     private async ValueTask<KeysResult> ReadWithRetriesAsync(
         string? node,
         string after,
@@ -191,7 +199,8 @@ internal sealed class NodeKeyRoutes(
         return page;
     }
 
-    // Leaves out keys without the prefix, and ends the listing after it. A page may be empty although more keys follow.
+    // Reads a page. If the request's token has a prefix, leaves out the keys without it, and ends the listing once it
+    // has passed all keys with it. A page may be empty although more keys follow.
     private async ValueTask<KeysResult> ReadAsync(
         string? node,
         string? after,
@@ -244,6 +253,9 @@ internal sealed class NodeKeyRoutes(
         return escaped + "\n";
     }
 
-    /// <summary>The node that is listed, and the key after which a page starts; null for the first page.</summary>
+    /// <summary>
+    /// The start of a page. <c>Node</c> is the listed node; null for the one that handles the request. <c>After</c> is
+    /// the key after which the page starts; null for the first page.
+    /// </summary>
     private readonly record struct PageStart(string? Node, string? After);
 }

@@ -11,7 +11,11 @@ using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Server.Http.Endpoints;
 
-/// <summary>The routes outside <c>/v1</c> that read and write values.</summary>
+/// <summary>
+/// The routes outside <c>/v1</c> that read and write values. The routes with "local" in their path use one node only:
+/// the one in the parameter <c>node</c>, or else the one that handles the request. Writes to <c>/local</c> change
+/// local-only entries, which are not replicated.
+/// </summary>
 internal sealed class PlainRoutes(
     IDiststore diststore,
     IdempotentWriter writer,
@@ -20,7 +24,7 @@ internal sealed class PlainRoutes(
     MemoryLimiter memory
 )
 {
-    private static readonly byte[] Stored = "stored\n"u8.ToArray();
+    private static readonly byte[] StoredBody = "stored\n"u8.ToArray();
 
     private readonly ReadResponseWriter _responses = new(options);
 
@@ -33,7 +37,7 @@ internal sealed class PlainRoutes(
                 context.Request.Headers,
                 target,
                 ReadScope.IncludingLocalOnly,
-                out ReadOptions read,
+                out ReadOptions readOptions,
                 out problem
             )
         )
@@ -41,7 +45,7 @@ internal sealed class PlainRoutes(
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        return _responses.WriteAsync(context, diststore.GetAsync(key, read));
+        return _responses.WriteAsync(context, diststore.GetAsync(key, readOptions));
     }
 
     /// <summary>Handles <c>GET /getlocal/{key}</c>.</summary>
@@ -67,7 +71,7 @@ internal sealed class PlainRoutes(
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        return PostAsync(context, key, isLocal: false, node: null, idempotencyKey);
+        return StoreBodyAsync(context, key, isLocalOnly: false, node: null, idempotencyKey);
     }
 
     /// <summary>Handles <c>POST /local/{key}</c> with the value as the body.</summary>
@@ -78,7 +82,7 @@ internal sealed class PlainRoutes(
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        return PostAsync(context, key, isLocal: true, node, idempotencyKey: null);
+        return StoreBodyAsync(context, key, isLocalOnly: true, node, idempotencyKey: null);
     }
 
     /// <summary>Handles <c>POST /</c> with a form.</summary>
@@ -92,7 +96,7 @@ internal sealed class PlainRoutes(
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        return PostFormAsync(context, isLocal: false, node: null, idempotencyKey);
+        return StoreFormAsync(context, isLocalOnly: false, node: null, idempotencyKey);
     }
 
     /// <summary>Handles <c>POST /local</c> with a form.</summary>
@@ -104,7 +108,7 @@ internal sealed class PlainRoutes(
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        return PostFormAsync(context, isLocal: true, node: parameters[0], idempotencyKey: null);
+        return StoreFormAsync(context, isLocalOnly: true, node: parameters[0], idempotencyKey: null);
     }
 
     /// <summary>Handles <c>DELETE /local/{key}</c>.</summary>
@@ -130,9 +134,9 @@ internal sealed class PlainRoutes(
         [NotNullWhen(false)] out string? problem
     )
     {
-        Span<string?> values = [null];
-        bool isValid = target.TryGetKey(out key, out problem) && target.TryGetParameters(["node"], values, out problem);
-        node = values[0];
+        Span<string?> parameters = [null];
+        bool isValid = target.TryGetKey(out key, out problem) && target.TryGetParameters(["node"], parameters, out problem);
+        node = parameters[0];
         return isValid;
     }
 
@@ -142,7 +146,7 @@ internal sealed class PlainRoutes(
         await ResponseWriter.WriteAsync(context, result, node, WriteNoContentAsync);
     }
 
-    private async Task PostAsync(HttpContext context, string key, bool isLocal, string? node, string? idempotencyKey)
+    private async Task StoreBodyAsync(HttpContext context, string key, bool isLocalOnly, string? node, string? idempotencyKey)
     {
         HttpRequest request = context.Request;
         using MemoryLease lease = memory.OpenForBody(request.ContentLength);
@@ -162,10 +166,10 @@ internal sealed class PlainRoutes(
         }
 
         var write = new Write(key, value, request.ContentType);
-        await StoreAsync(context, write, idempotencyKey, isLocal, node);
+        await StoreAsync(context, write, idempotencyKey, isLocalOnly, node);
     }
 
-    private async Task PostFormAsync(HttpContext context, bool isLocal, string? node, string? idempotencyKey)
+    private async Task StoreFormAsync(HttpContext context, bool isLocalOnly, string? node, string? idempotencyKey)
     {
         using MemoryLease lease = memory.OpenForBody(context.Request.ContentLength);
         if (RequestBody.ProblemWithCondition(context.Request.Headers) is { } badHeaders)
@@ -181,19 +185,19 @@ internal sealed class PlainRoutes(
             return;
         }
 
-        if (ProblemWithForm(context, form, isLocal) is { } refused)
+        if (ProblemWithForm(context, form, isLocalOnly) is { } refused)
         {
             await Problems.WriteAsync(context, refused);
             return;
         }
 
         var write = new Write(form.Key, form.Value, form.ContentType, form.TimeToLive);
-        await StoreAsync(context, write, idempotencyKey, isLocal, node);
+        await StoreAsync(context, write, idempotencyKey, isLocalOnly, node);
     }
 
-    private static ApiProblem? ProblemWithForm(HttpContext context, PostedForm form, bool isLocal)
+    private static ApiProblem? ProblemWithForm(HttpContext context, PostedForm form, bool isLocalOnly)
     {
-        if (isLocal && form.TimeToLive is not null)
+        if (isLocalOnly && form.TimeToLive is not null)
         {
             return ApiProblem.BadRequest("the field ttl is not allowed here: local-only entries do not expire");
         }
@@ -201,24 +205,24 @@ internal sealed class PlainRoutes(
         return RequestAccess.ProblemWithWrites(context, [form.Key]);
     }
 
-    private async Task StoreAsync(HttpContext context, Write write, string? idempotencyKey, bool isLocal, string? node)
+    private async Task StoreAsync(HttpContext context, Write write, string? idempotencyKey, bool isLocalOnly, string? node)
     {
         WriteResult result;
-        if (isLocal)
+        if (isLocalOnly)
         {
             result = await nodes.PutLocalAsync(node, write.Key, write.Value!, write.ContentType);
         }
         else
         {
-            IdempotencyToken? token = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write);
-            result = await writer.WriteAsync(context, Transaction.Of(write, token));
+            IdempotencyToken? idempotencyToken = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write);
+            result = await writer.WriteAsync(context, Transaction.Of(write, idempotencyToken));
         }
 
         await ResponseWriter.WriteAsync(context, result, node, WriteStoredAsync);
     }
 
     private static Task WriteStoredAsync(HttpContext context, WriteResult result) =>
-        ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, Stored);
+        ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, StoredBody);
 
     private static Task WriteNoContentAsync(HttpContext context, WriteResult result)
     {

@@ -92,6 +92,7 @@ internal sealed class PrefixDeleteRoutes(IDiststore diststore)
             return;
         }
 
+        // The log includes all deletes at this sequence. With it, the client can ask for reads that show them.
         long sequence = result.Last.Sequence;
         if (sequence > 0)
         {

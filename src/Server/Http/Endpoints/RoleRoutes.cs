@@ -14,32 +14,33 @@ namespace Diststore.Server.Http.Endpoints;
 /// </summary>
 internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
 {
+    // The name of the parameter is "for".
     private static readonly string InvalidDurationMessage =
         $"the parameter for takes 1 to {MasterRegistry.MaxMaintenance.TotalSeconds:F0} seconds, "
         + "or 0 to end the maintenance";
 
     public Task StepDownAsync(HttpContext context, RequestTarget target)
     {
-        Span<string?> values = [null];
-        if (!target.TryGetParameters(["node"], values, out string? problem))
+        Span<string?> parameters = [null];
+        if (!target.TryGetParameters(["node"], parameters, out string? problem))
         {
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        string? node = values[0];
+        string? node = parameters[0];
         ValueTask<RoleResult> change = nodes.StepDownAsync(node, context.RequestAborted);
         return RespondAsync(context, change, OperatorAction.StepDown, node);
     }
 
     public Task MaintainAsync(HttpContext context, RequestTarget target)
     {
-        Span<string?> values = [null, null];
-        if (!target.TryGetParameters(["node", "for"], values, out string? problem))
+        Span<string?> parameters = [null, null];
+        if (!target.TryGetParameters(["node", "for"], parameters, out string? problem))
         {
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        string? node = values[0];
+        string? node = parameters[0];
         if (string.IsNullOrEmpty(node))
         {
             return Problems.WriteAsync(
@@ -48,7 +49,7 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
             );
         }
 
-        bool isNumber = int.TryParse(values[1], NumberStyles.None, CultureInfo.InvariantCulture, out int seconds);
+        bool isNumber = int.TryParse(parameters[1], NumberStyles.None, CultureInfo.InvariantCulture, out int seconds);
         if (!isNumber || seconds > MasterRegistry.MaxMaintenance.TotalSeconds)
         {
             return Problems.WriteAsync(context, ApiProblem.BadRequest(InvalidDurationMessage));
@@ -61,13 +62,13 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
 
     public Task ForceAsync(HttpContext context, RequestTarget target)
     {
-        Span<string?> values = [null, null];
-        if (!target.TryGetParameters(["node", "accept-data-loss"], values, out string? problem))
+        Span<string?> parameters = [null, null];
+        if (!target.TryGetParameters(["node", "accept-data-loss"], parameters, out string? problem))
         {
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        string? node = values[0];
+        string? node = parameters[0];
         if (string.IsNullOrEmpty(node))
         {
             return Problems.WriteAsync(
@@ -76,12 +77,12 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
             );
         }
 
-        if (values[1] is not (null or "yes"))
+        if (parameters[1] is not (null or "yes"))
         {
             return Problems.WriteAsync(context, ApiProblem.BadRequest("the parameter accept-data-loss takes yes"));
         }
 
-        bool acceptsDataLoss = values[1] is "yes";
+        bool acceptsDataLoss = parameters[1] is "yes";
         ValueTask<RoleResult> change = nodes.ForceElectionAsync(node, acceptsDataLoss, context.RequestAborted);
         return RespondAsync(context, change, OperatorAction.ForceElection, node);
     }

@@ -17,6 +17,7 @@ internal static class Routes
 
     public static void Map(IEndpointRouteBuilder app)
     {
+        // A group with the empty prefix adds nothing to the paths. It gives all of its routes the same metadata.
         RouteGroupBuilder api = app.MapGroup("");
 
         api.WithDisplayName(NameOf);
@@ -26,8 +27,8 @@ internal static class Routes
         MapAdministration(api.MapGroup("/v1/cluster").RequireAuthorization(RoleNames.Admin));
         MapOpenRoutes(api.MapGroup("").AllowAnonymous().WithKeys(KeySource.None));
 
-        // The fallback answers 404 or 405. It accepts every prefix and idempotency key, so that no other error hides
-        // these.
+        // The fallback answers 404 or 405 if no route matches. It admits tokens with a prefix, and requests with an
+        // idempotency key. Otherwise those requests would get 403 or 400, which would hide that the route is wrong.
         app.MapFallback("{**path}", app.ServiceProvider.GetRequiredService<ExactMatcherPolicy>().RefuseAsync)
             .RequireAuthorization(RoleNames.Read)
             .WithKeys(KeySource.None)
@@ -54,7 +55,7 @@ internal static class Routes
         noKeys.MapMethods("/v1/access", GetOrHead, ServiceRoutes.AccessAsync);
         noKeys.MapPrometheusScrapingEndpoint("/metrics").WithMetadata(new HttpMethodMetadata(GetOrHead));
 
-        // These describe the whole cluster, so tokens with a prefix cannot use them.
+        // The next routes describe the whole cluster. They have no WithKeys, so tokens with a prefix cannot use them.
         StatsRoutes stats = Create<StatsRoutes>(reads);
         reads.MapMethods("/v1/activity", GetOrHead, stats.ShowProcessesAsync);
         reads.MapMethods("/v1/hot", GetOrHead, stats.ShowHotKeysAsync);
@@ -98,6 +99,8 @@ internal static class Routes
         open.MapHealthChecks("/health/ready", HealthRoutes.Readiness).WithMetadata(new HttpMethodMetadata(GetOrHead));
         open.MapMethods("/openapi/v1.json", GetOrHead, ServiceRoutes.OpenApiAsync);
         open.MapMethods("/", GetOrHead, DashboardRoutes.RedirectBrowserAsync);
+
+        // The placeholder is the path of a file here, and not the key of an entry.
         open.MapMethods("/ui/{**key}", GetOrHead, DashboardRoutes.CreateFileServer(open));
     }
 

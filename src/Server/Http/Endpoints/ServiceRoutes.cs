@@ -14,14 +14,14 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
 {
     private static readonly byte[] OpenApi = ReadOpenApi();
 
-    // Getting a status calls all nodes. Requests that accept a recent status share one, so many open dashboards cost
-    // little.
-    private readonly SharedResult<ClusterStatus> _recent = new(
+    // Getting the cluster's status calls all nodes. Requests with "Cache-Control: max-age=1" share one status for half
+    // a second, so many open dashboards cost little.
+    private readonly SharedResult<ClusterStatus> _recentStatus = new(
         () => nodes.GetStatusAsync().AsTask(),
         TimeSpan.FromMilliseconds(500),
         time
     );
-    private readonly SharedBody<ClusterStatus> _recentBody = new(ToJson);
+    private readonly SharedBody<ClusterStatus> _recentStatusBody = new(ToJson);
 
     public static Task OpenApiAsync(HttpContext context) =>
         ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, OpenApi, ignoresMemoryLimit: true);
@@ -38,13 +38,15 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
 
         if (context.Request.Headers.CacheControl == "max-age=1")
         {
-            return ShowClusterAsync(context, nodes, _recent.GetAsync(), _recentBody.Get);
+            return ShowClusterAsync(context, nodes, _recentStatus.GetAsync(), _recentStatusBody.Get);
         }
 
         return ShowClusterAsync(context, nodes);
     }
 
-    /// <summary>Returns the rights of the request's token. Without tokens, every client is an administrator.</summary>
+    /// <summary>
+    /// Returns the rights of the request's token. If no tokens are configured, every client is an administrator.
+    /// </summary>
     public static Task AccessAsync(HttpContext context, RequestTarget target)
     {
         if (!target.HasNoParameters(out string? problem))
@@ -110,7 +112,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
 
     private static MastersBody ToBody(MasterView view, MissingMaster[] missing, Availability availability) =>
         new(
-            Number: 0,
+            Number: 0, // the API defines this member as always 0
             view.Epoch,
             view.Primary.Name,
             Secondary: view.OtherInSync ? view.Other?.Name : null,

@@ -13,7 +13,7 @@ internal sealed class StatsRoutes(IClusterStats cluster)
 {
     private const int DefaultLimit = 20;
 
-    private readonly SharedBody<ClusterStats> _processes = new(ProcessesToJson);
+    private readonly SharedBody<ClusterStats> _processesBody = new(ProcessesToJson);
 
     private static readonly ApiProblem NoAnswer = new(
         StatusCodes.Status503ServiceUnavailable,
@@ -48,7 +48,7 @@ internal sealed class StatsRoutes(IClusterStats cluster)
     private async Task ShowProcessesAsync(HttpContext context)
     {
         ClusterStats stats = await cluster.GetStatsAsync();
-        await RespondAsync(context, stats.Node, () => _processes.Get(stats));
+        await RespondAsync(context, stats.Node, () => _processesBody.Get(stats));
     }
 
     private static byte[] ProcessesToJson(ClusterStats stats)
@@ -105,6 +105,7 @@ internal sealed class StatsRoutes(IClusterStats cluster)
 
     private static Task RespondAsync(HttpContext context, string node, Func<byte[]> createBody)
     {
+        // The name of the node that collected the stats is empty if no node has answered.
         if (node.Length == 0)
         {
             return Problems.WriteAsync(context, NoAnswer);

@@ -93,6 +93,7 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
     private static ResultBody ToBody(Write operation, OperationResult result) =>
         new(
             operation.Key,
+            // The version is zero if the operation has written no entry.
             result.Version == LogPosition.Zero ? null : result.Version.ToString(),
             result.Number?.ToString(CultureInfo.InvariantCulture)
         );

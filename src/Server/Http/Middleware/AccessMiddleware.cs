@@ -9,8 +9,9 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Diststore.Server.Http.Middleware;
 
 /// <summary>
-/// Runs after the check of the role. Limits a request to the prefix of its token, and aborts it if the token is
-/// revoked. Also refuses an idempotency key on a route that does not support one.
+/// Runs after ASP.NET's authorization has checked the role of the bearer token. Limits a request to the keys with the
+/// token's prefix. If the token is revoked, aborts its running requests on the routes that ask for that. Also refuses
+/// an idempotency key on a route that does not support one.
 /// </summary>
 internal sealed class AccessMiddleware(RequestDelegate next, TokenAuthenticator tokens, AuditLog audit)
 {
@@ -22,15 +23,16 @@ internal sealed class AccessMiddleware(RequestDelegate next, TokenAuthenticator 
     public Task InvokeAsync(HttpContext context)
     {
         Endpoint route = context.GetEndpoint()!;
-        var token = TokenPrincipal.Of(context);
-        if (token is not null || tokens.IsOpen)
+        var tokenOwner = TokenPrincipal.Of(context);
+        bool needsNoToken = tokens.IsOpen;
+        if (tokenOwner is not null || needsNoToken)
         {
             context.Features.GetRequiredFeature<TrackedConnection>().IsAuthenticated = true;
         }
 
-        if (token?.Prefix is not null || audit.RecordsAllRequestsOf(route))
+        if (tokenOwner?.Prefix is not null || audit.RecordsAllRequestsOf(route))
         {
-            var access = new RequestAccess(token?.Prefix);
+            var access = new RequestAccess(tokenOwner?.Prefix);
             context.Features.Set(access);
             if (access.CheckRoute(context) is { } denied)
             {
@@ -44,17 +46,17 @@ internal sealed class AccessMiddleware(RequestDelegate next, TokenAuthenticator 
         }
 
         Task serving = next(context);
-        if (token is null || serving.IsCompleted || !route.IsAbortedOnRevocation())
+        if (tokenOwner is null || serving.IsCompleted || !route.IsAbortedOnRevocation())
         {
             return serving;
         }
 
-        return AbortOnRevocationAsync(context, token, serving);
+        return AbortOnRevocationAsync(context, tokenOwner, serving);
     }
 
-    private static async Task AbortOnRevocationAsync(HttpContext context, TokenPrincipal token, Task serving)
+    private static async Task AbortOnRevocationAsync(HttpContext context, TokenPrincipal tokenOwner, Task serving)
     {
-        await using CancellationTokenRegistration abort = token.Revoked.Register(context.Abort);
+        await using CancellationTokenRegistration abort = tokenOwner.Revoked.Register(context.Abort);
         await serving;
     }
 }

@@ -37,6 +37,7 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
         && !tokens.IsOpen
         && TokenPrincipal.Of(context) is null;
 
+    // Replaces spaces, control characters and non-ASCII characters, so that a query cannot forge fields of the line.
     private static string ReplaceInvisible(ReadOnlySpan<char> query)
     {
         var text = new StringBuilder(query.Length);
@@ -61,12 +62,12 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
 
     private void Record(HttpContext context, Endpoint route, bool isRefused)
     {
-        string name = string.IsNullOrEmpty(route.DisplayName) ? AuditLog.None : route.DisplayName;
+        string routeText = string.IsNullOrEmpty(route.DisplayName) ? AuditLog.None : route.DisplayName;
         ReadOnlySpan<char> query = RequestTarget.Of(context).Query;
         if (!isRefused && RolePolicies.Of(route) == RoleNames.Admin && !query.IsEmpty)
         {
             // The parameters of an administrative request say what it does.
-            name += $"?{ReplaceInvisible(query)}";
+            routeText += $"?{ReplaceInvisible(query)}";
         }
 
         string outcome = $"{context.Response.StatusCode}";
@@ -77,6 +78,6 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
 
         IPAddress address = context.Connection.RemoteIpAddress ?? IPAddress.None;
         IReadOnlyList<string> keys = EncodedKeysOf(context);
-        audit.Record(address, TokenPrincipal.Of(context), context.Request.Method, name, keys, outcome, isRefused);
+        audit.Record(address, TokenPrincipal.Of(context), context.Request.Method, routeText, keys, outcome, isRefused);
     }
 }

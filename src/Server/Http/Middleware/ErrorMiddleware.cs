@@ -52,7 +52,8 @@ internal sealed partial class ErrorMiddleware(
                     ClosesConnection: true
                 );
             case OperatorRefusedException:
-                // A node has refused the token that this gateway accepts.
+                // This process is a gateway. It has accepted the token of an administrative request and passed the
+                // request on, but the node has refused that token.
                 return ApiProblem.Forbidden(exception.Message);
             case StoreFailedException:
                 // The node has logged the failure and is stopping.

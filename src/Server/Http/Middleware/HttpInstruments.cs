@@ -41,7 +41,7 @@ internal sealed class HttpInstruments
         );
         meter.CreateObservableCounter(
             "diststore.token.writes",
-            () => stats.ReadWritesByToken().Select(token => MeasureWrites(token.Key, token.Value)),
+            () => stats.ReadWritesByToken().Select(pair => MeasureWrites(tokenName: pair.Key, writes: pair.Value)),
             "{request}",
             "Requests that write, by the name of the token."
         );
@@ -65,6 +65,7 @@ internal sealed class HttpInstruments
 
     private Measurement<long> MeasureWrites(string tokenName, long writes)
     {
+        // The empty name stands for the writes without a token.
         if (tokenName.Length == 0)
         {
             return new Measurement<long>(writes, _nodeTag);

@@ -4,7 +4,10 @@ using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Server.Http.Middleware;
 
-/// <summary>Repeats a read whose response did not fit into the memory limit. See <see cref="MemoryWait"/>.</summary>
+/// <summary>
+/// Repeats a read whose response did not fit into the memory limit. The handler of such a read returns without a
+/// response, and leaves a <see cref="MemoryWait"/> in the request. That waits for memory and runs the read again.
+/// </summary>
 internal sealed class MemoryWaitMiddleware(RequestDelegate next, MemoryLimiter memory)
 {
     public async Task InvokeAsync(HttpContext context)

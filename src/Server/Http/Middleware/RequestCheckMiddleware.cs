@@ -38,7 +38,8 @@ internal sealed class RequestCheckMiddleware(RequestDelegate next, ServerOptions
             return ApiProblem.BadRequest(problem);
         }
 
-        // Kestrel decodes only "chunked". Other codings would be stored as part of the value (RFC 9112, section 6.1).
+        // Kestrel decodes only "chunked". With a further coding like gzip, the encoded bytes would be stored as the
+        // value (RFC 9112, section 6.1).
         StringValues coding = context.Request.Headers.TransferEncoding;
         if (coding.Count > 0 && !coding.ToString().Trim().Equals("chunked", StringComparison.OrdinalIgnoreCase))
         {

@@ -8,7 +8,10 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace Diststore.Server.Http.Middleware;
 
-/// <summary>Marks the connection as busy during a request, and counts the request.</summary>
+/// <summary>
+/// Marks the connection as busy during a request, so that it is not closed as idle. Afterwards records the request in
+/// the metrics and in the stats of <c>/v1/activity</c>.
+/// </summary>
 internal sealed class TrackingMiddleware(
     RequestDelegate next,
     RequestStats stats,
@@ -51,11 +54,11 @@ internal sealed class TrackingMiddleware(
             connection.End();
             TimeSpan duration = time.GetElapsedTime(startedAt, connection.LastEndedAt);
             instruments.OnEnded(context, route, duration);
-            Count(connection, context, route.GetRequestKind(), duration);
+            AddToStats(connection, context, route.GetRequestKind(), duration);
         }
     }
 
-    private void Count(TrackedConnection connection, HttpContext context, RequestKind kind, TimeSpan duration)
+    private void AddToStats(TrackedConnection connection, HttpContext context, RequestKind kind, TimeSpan duration)
     {
         int status = context.Response.StatusCode;
         if (kind == RequestKind.Uncounted || Problems.IsRefusal(status))
@@ -71,7 +74,7 @@ internal sealed class TrackingMiddleware(
         {
             connection.Stats.AddWrite();
 
-            // The body of a failed request may never have been sent.
+            // Only the body of a successful request counts. The client of a failed one may never have sent its body.
             long bodyBytes = context.Request.ContentLength ?? 0;
             connection.Stats.AddBytes(isSuccess ? bodyBytes : 0);
         }
@@ -85,7 +88,8 @@ internal sealed class TrackingMiddleware(
             connection.Stats.AddError();
         }
 
-        // Only a sample of the requests is recorded. A request outside the sample has the weight 0.
+        // The duration and the key are recorded only for a sample of the requests. The weight is the number of requests
+        // that this one represents; 0 if it is not in the sample.
         int weight = stats.NextWeight(isWrite);
         if (weight > 0)
         {

@@ -18,10 +18,11 @@ internal enum BufferResult
 }
 
 /// <summary>
-/// Collects a request's body, and reserves memory in <paramref name="lease"/> before it allocates. The first segment
-/// starts with <see cref="FirstBytes"/> and doubles up to <see cref="MemoryLimiter.StepBytes"/>, so that a slow client
-/// holds little memory. All later segments have that size. If the body has a known length and fits into one segment,
-/// that segment becomes the result without a copy.
+/// Collects a request's body in <i>segments</i> (arrays), and reserves their memory in <paramref name="lease"/> before
+/// it allocates them. The first segment starts with <see cref="FirstBytes"/> and doubles up to
+/// <see cref="MemoryLimiter.StepBytes"/>, so that a slow client holds little memory. Each later segment has
+/// <see cref="MemoryLimiter.StepBytes"/>. If <paramref name="expectedBytes"/>, the request's Content-Length, is known
+/// and fits into one segment, that segment becomes the result without a copy.
 /// </summary>
 internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expectedBytes) : IDisposable
 {
@@ -29,20 +30,20 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
     public const int FirstBytes = 4 * 1024;
 
     private readonly List<byte[]> _segments = [];
-    private readonly bool _fitsOneSegment = expectedBytes <= MemoryLimiter.StepBytes;
-    private int _firstSize; // reserved bytes of the first segment
-    private int _usedInLast; // bytes
+    private readonly bool _fitsOneSegment = expectedBytes <= MemoryLimiter.StepBytes; // false if unknown
+    private int _firstSegmentSize; // bytes; an array from the pool can be longer
+    private int _usedInLastSegment; // bytes
 
     /// <summary>The number of bytes that were added.</summary>
     public int Length { get; private set; }
 
-    private int MaxFirstSize => _fitsOneSegment ? (int)expectedBytes! : MemoryLimiter.StepBytes;
+    private int MaxFirstSegmentSize => _fitsOneSegment ? (int)expectedBytes! : MemoryLimiter.StepBytes;
 
-    // True if the first segment has exactly the length of the body. It is then not from the pool, and must not go
-    // there.
-    private bool HasFinalArray => _fitsOneSegment && _firstSize == MaxFirstSize;
+    // True if the first segment has exactly the expected length of the body, so that ToArray can return it. Allocate
+    // does not rent such a segment from the array pool, so Dispose must not return it to the pool.
+    private bool IsFirstSegmentTheResult => _fitsOneSegment && _firstSegmentSize == MaxFirstSegmentSize;
 
-    private int FreeInLast => SizeOf(_segments.Count - 1) - _usedInLast;
+    private int FreeInLastSegment => SizeOf(_segments.Count - 1) - _usedInLastSegment;
 
     /// <summary>Adds bytes. After a failure the buffer is incomplete.</summary>
     public BufferResult Append(ReadOnlySpan<byte> bytes)
@@ -55,15 +56,15 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
 
         while (bytes.Length > 0)
         {
-            if (FreeInLast == 0 && !TryGrow(bytes.Length))
+            if (FreeInLastSegment == 0 && !TryGrow(bytes.Length))
             {
                 return BufferResult.OutOfMemoryBudget;
             }
 
-            int length = Math.Min(bytes.Length, FreeInLast);
-            bytes[..length].CopyTo(_segments[^1].AsSpan(_usedInLast));
+            int length = Math.Min(bytes.Length, FreeInLastSegment);
+            bytes[..length].CopyTo(_segments[^1].AsSpan(_usedInLastSegment));
             bytes = bytes[length..];
-            _usedInLast += length;
+            _usedInLastSegment += length;
             Length += length;
         }
 
@@ -73,12 +74,14 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
     /// <summary>Returns all bytes and releases the unused part of the reservation. Call it once, at the end.</summary>
     public byte[] ToArray()
     {
-        if (HasFinalArray && Length > 0 && Length == _firstSize)
+        if (IsFirstSegmentTheResult && Length > 0 && Length == _firstSegmentSize)
         {
             return _segments[0];
         }
 
-        // The lease does not cover this copy. Both copies exist only briefly, at most once for each running thread.
+        // The lease does not cover this array in addition to the segments. Both exist together only until the caller
+        // disposes of this buffer, without an await between. So each running thread exceeds the limit by one body at
+        // most.
         byte[] all = new byte[Length];
         int copied = 0;
         long reserved = 0;
@@ -97,8 +100,8 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
     /// <inheritdoc/>
     public void Dispose()
     {
-        int firstPooled = HasFinalArray ? 1 : 0;
-        for (int i = firstPooled; i < _segments.Count; i++)
+        int firstPooledIndex = IsFirstSegmentTheResult ? 1 : 0;
+        for (int i = firstPooledIndex; i < _segments.Count; i++)
         {
             ArrayPool<byte>.Shared.Return(_segments[i]);
         }
@@ -106,25 +109,25 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
         _segments.Clear();
     }
 
-    private int SizeOf(int segment) => segment > 0 ? MemoryLimiter.StepBytes : _firstSize;
+    private int SizeOf(int segment) => segment > 0 ? MemoryLimiter.StepBytes : _firstSegmentSize;
 
     // Enlarges the first segment up to its maximum, then adds segments.
-    private bool TryGrow(int bytes)
+    private bool TryGrow(int incomingBytes)
     {
-        if (_firstSize < MaxFirstSize)
+        if (_firstSegmentSize < MaxFirstSegmentSize)
         {
-            return TryEnlargeFirstSegment(bytes);
+            return TryEnlargeFirstSegment(incomingBytes);
         }
 
         return TryAddSegment();
     }
 
-    private bool TryEnlargeFirstSegment(int bytes)
+    private bool TryEnlargeFirstSegment(int incomingBytes)
     {
-        int needed = _usedInLast + Math.Min(bytes, MaxFirstSize);
+        int needed = _usedInLastSegment + Math.Min(incomingBytes, MaxFirstSegmentSize);
         int powerOfTwo = (int)BitOperations.RoundUpToPowerOf2((uint)needed);
-        int size = Math.Min(MaxFirstSize, Math.Max(FirstBytes, powerOfTwo));
-        if (!lease.TryAcquire(size - _firstSize))
+        int size = Math.Min(MaxFirstSegmentSize, Math.Max(FirstBytes, powerOfTwo));
+        if (!lease.TryAcquire(size - _firstSegmentSize))
         {
             return false;
         }
@@ -132,13 +135,13 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
         byte[] segment = Allocate(size);
         if (_segments.Count > 0)
         {
-            _segments[0].AsSpan(0, _usedInLast).CopyTo(segment);
+            _segments[0].AsSpan(0, _usedInLastSegment).CopyTo(segment);
             ArrayPool<byte>.Shared.Return(_segments[0]);
             _segments.Clear();
         }
 
         _segments.Add(segment);
-        _firstSize = size;
+        _firstSegmentSize = size;
         return true;
     }
 
@@ -150,13 +153,13 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
         }
 
         _segments.Add(Allocate(MemoryLimiter.StepBytes));
-        _usedInLast = 0;
+        _usedInLastSegment = 0;
         return true;
     }
 
     private byte[] Allocate(int size)
     {
-        bool isFinalArray = _fitsOneSegment && size == MaxFirstSize;
-        return isFinalArray ? new byte[size] : ArrayPool<byte>.Shared.Rent(size);
+        bool becomesTheResult = _fitsOneSegment && size == MaxFirstSegmentSize;
+        return becomesTheResult ? new byte[size] : ArrayPool<byte>.Shared.Rent(size);
     }
 }

@@ -29,11 +29,11 @@ internal static class ConditionalHeaders
 
         // If-Match uses the strong comparison, in which weak tags never match (section 8.8.3.2).
         if (
-            !TryRead(headers.IfMatch, "If-Match", weakMatches: false, out VersionMatch? match, out problem)
-            || !TryRead(
+            !TryReadTags(headers.IfMatch, "If-Match", acceptsWeakTags: false, out VersionMatch? match, out problem)
+            || !TryReadTags(
                 headers.IfNoneMatch,
                 "If-None-Match",
-                weakMatches: true,
+                acceptsWeakTags: true,
                 out VersionMatch? noneMatch,
                 out problem
             )
@@ -46,10 +46,10 @@ internal static class ConditionalHeaders
         return true;
     }
 
-    private static bool TryRead(
+    private static bool TryReadTags(
         StringValues header,
         string name,
-        bool weakMatches,
+        bool acceptsWeakTags,
         out VersionMatch? match,
         [NotNullWhen(false)] out string? problem
     )
@@ -76,14 +76,15 @@ internal static class ConditionalHeaders
             return false;
         }
 
-        // Tags that are not versions match nothing. Neither does zero, the version of local-only entries.
+        // A tag that is not a version can match no entry, so it is left out. So is the version zero, which all
+        // local-only entries have.
         var versions = new List<LogPosition>();
         foreach (EntityTagHeaderValue tag in tags)
         {
             bool isVersion =
                 LogPosition.TryParse(tag.Tag.AsSpan().Trim('"'), out LogPosition version)
                 && version != LogPosition.Zero;
-            if (isVersion && (weakMatches || !tag.IsWeak))
+            if (isVersion && (acceptsWeakTags || !tag.IsWeak))
             {
                 versions.Add(version);
             }
@@ -110,6 +111,7 @@ internal static class ConditionalHeaders
             return false;
         }
 
+        // tag.Tag is a segment of the whole header, so the text before it shows how the client wrote the "W/".
         ReadOnlySpan<char> textBeforeTag = tag.Tag.Buffer.AsSpan(0, tag.Tag.Offset);
         return !tag.IsWeak || textBeforeTag.EndsWith("W/", StringComparison.Ordinal);
     }

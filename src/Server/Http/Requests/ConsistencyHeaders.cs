@@ -15,10 +15,15 @@ namespace Diststore.Server.Http.Requests;
 /// </summary>
 internal static class ConsistencyHeaders
 {
-    /// <summary>The query parameter for clients that cannot set headers.</summary>
+    /// <summary>
+    /// The name of the query parameter that asks for a strong read, for clients that cannot set headers.
+    /// </summary>
     public const string Consistency = "consistency";
 
-    /// <summary>The <see cref="KnownHeaders.Sequence"/> of a write that the result must include.</summary>
+    /// <summary>
+    /// The header with which a client reads its own write: it holds the <see cref="KnownHeaders.Sequence"/> from the
+    /// response to that write. The result of the read must then include the write.
+    /// </summary>
     public const string MinSequence = "Diststore-Min-Sequence";
 
     private const string NoCache = "no-cache";
@@ -93,8 +98,8 @@ internal static class ConsistencyHeaders
 
         if (!NameValueHeaderValue.TryParseStrictList(header, out IList<NameValueHeaderValue>? directives))
         {
-            // A malformed header gets the strongest consistency. An empty list does not parse either, but asks for
-            // nothing.
+            // A malformed header gets a strong read, which meets whatever the client meant. A header with only commas
+            // and white space does not parse either, but it asks for nothing, so it gets a normal read.
             bool isMalformed = header.ToString().AsSpan().ContainsAnyExcept(" \t,");
             return options with { IsStrong = isMalformed };
         }
@@ -120,6 +125,7 @@ internal static class ConsistencyHeaders
             }
             else if (HasName(directive, "max-stale"))
             {
+                // "max-stale" without a number accepts data of any age.
                 TimeSpan limit = directive.Value.HasValue ? ParseSeconds(directive.Value) : TimeSpan.MaxValue;
                 maxStale = Min(maxStale, limit);
             }

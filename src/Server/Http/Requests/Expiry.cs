@@ -36,7 +36,10 @@ internal readonly record struct Expiry(TimeSpan? Duration, DateTimeOffset? At)
         return isValid;
     }
 
-    /// <summary>Like <see cref="TryParse"/>, but requires one parameter. <c>ttl=none</c> removes the expiry.</summary>
+    /// <summary>
+    /// Parses the new expiry of an existing entry (<c>PATCH</c>). Unlike <see cref="TryParse"/>, it requires exactly
+    /// one of the two parameters, and accepts <c>ttl=none</c>, which removes the expiry.
+    /// </summary>
     public static bool TryParseChange(
         string? ttl,
         string? expiresAt,
@@ -99,16 +102,18 @@ internal readonly record struct Expiry(TimeSpan? Duration, DateTimeOffset? At)
         return hasSign && text[^3] == ':';
     }
 
-    // RFC 3339 allows any number of digits in the fraction, and many programs write nanoseconds. .NET accepts 7.
+    // Cuts the fraction of a second to the 7 digits that .NET accepts. RFC 3339 allows any number of digits, and many
+    // programs write nanoseconds.
     private static string TrimFraction(string text)
     {
-        int start = text.IndexOf('.', StringComparison.Ordinal) + 1;
-        int digits = text.AsSpan(start).IndexOfAnyExceptInRange('0', '9');
-        if (start == 0 || digits <= MaxFractionDigits)
+        int fractionStart = text.IndexOf('.', StringComparison.Ordinal) + 1;
+        int digits = text.AsSpan(fractionStart).IndexOfAnyExceptInRange('0', '9');
+        bool hasFraction = fractionStart > 0;
+        if (!hasFraction || digits <= MaxFractionDigits)
         {
             return text;
         }
 
-        return text.Remove(start + MaxFractionDigits, digits - MaxFractionDigits);
+        return text.Remove(fractionStart + MaxFractionDigits, digits - MaxFractionDigits);
     }
 }

@@ -13,27 +13,32 @@ using Microsoft.Extensions.Primitives;
 namespace Diststore.Server.Http.Requests;
 
 /// <summary>
-/// Parses <c>Idempotency-Key</c> (draft-ietf-httpapi-idempotency-key-header). A repeated write with the same key is not
-/// done again and gets the first response. The key is a string (RFC 9651, section 3.3.3), or a token if the client
-/// omits the quotes. <c>Idempotency-Lifetime</c> says how long the client may repeat the write, and
-/// <c>Idempotency-Position</c> has its <see cref="IdempotencyToken.Position"/>.
+/// Parses the header <c>Idempotency-Key</c> (draft-ietf-httpapi-idempotency-key-header). A repeated write with the same
+/// idempotency key is not done again, and gets the response of the first one. The header's value is a quoted string
+/// (RFC 9651, section 3.3.3); the client may omit the quotes if it uses only <see cref="UnquotedCharacters"/>.
+/// <c>Idempotency-Lifetime</c> says how long the client may repeat the write. <c>Idempotency-Position</c> has a
+/// committed position from before the client's first attempt. This class also creates the
+/// <see cref="IdempotencyToken"/>, which identifies the request at the primary.
 /// </summary>
 internal static class IdempotencyKeys
 {
     private const int MaxCharacters = 255;
     private const int MaxLifetimeSeconds = 300;
+
+    // The value of Idempotency-Position from a client that has no position yet. The response gives it one.
     private const string NoPosition = "none";
 
-    private static readonly SearchValues<char> TokenCharacters = SearchValues.Create(
+    private static readonly SearchValues<char> UnquotedCharacters = SearchValues.Create(
         "!#$%&'*+-.^_`|~:/0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
     );
 
     /// <summary>
-    /// Parses the key, and checks the headers that go with it. The key is null if the request has none.
+    /// Parses the idempotency key, and checks the other <c>Idempotency-</c> headers. <paramref name="idempotencyKey"/>
+    /// is null if the request has none.
     /// </summary>
-    public static bool TryRead(IHeaderDictionary headers, out string? key, [NotNullWhen(false)] out string? problem)
+    public static bool TryRead(IHeaderDictionary headers, out string? idempotencyKey, [NotNullWhen(false)] out string? problem)
     {
-        key = null;
+        idempotencyKey = null;
         problem = null;
         if (!headers.TryGetValue(KnownHeaders.IdempotencyKey, out StringValues values))
         {
@@ -42,29 +47,33 @@ internal static class IdempotencyKeys
 
         if (values.Count == 1 && values[0] is { } text)
         {
-            key = Unquote(text.Trim(' ', '\t'));
+            idempotencyKey = Unquote(text.Trim(' ', '\t'));
         }
 
-        problem = FindProblem(headers, key);
+        problem = FindProblem(headers, idempotencyKey);
         return problem is null;
     }
 
-    /// <summary>Returns the client's position; null if it has none, or the header is invalid.</summary>
+    /// <summary>
+    /// Returns the position in <c>Idempotency-Position</c>; null if the header is missing, <c>none</c> or invalid.
+    /// </summary>
     public static CommittedPosition? ReadPosition(IHeaderDictionary headers) =>
         CommittedPosition.Parse(headers[KnownHeaders.IdempotencyPosition].ToString());
 
     /// <summary>
-    /// Returns the token for a write of one key, or null if the request has no idempotency key. Its fingerprint covers
-    /// the meaning of the request: the key, the parsed parameters and conditions, and the value.
+    /// Returns the idempotency token for a write of one entry, or null if the request has no idempotency key. The
+    /// token's fingerprint is a hash by which the primary detects that an idempotency key is reused for another
+    /// request. It covers the method, the entry's key, the parsed parameters and conditions, the media type and the
+    /// value.
     /// </summary>
-    public static IdempotencyToken? CreateToken(HttpRequest request, string? key, Write write)
+    public static IdempotencyToken? CreateToken(HttpRequest request, string? idempotencyKey, Write write)
     {
-        if (key is null)
+        if (idempotencyKey is null)
         {
             return null;
         }
 
-        ReadOnlySpan<string?> texts =
+        ReadOnlySpan<string?> fingerprintTexts =
         [
             write.Key,
             ParametersOf(write),
@@ -72,23 +81,26 @@ internal static class IdempotencyKeys
             TagsOf(write.Condition?.IfNoneMatch),
             write.ContentType,
         ];
-        return CreateToken(request, key, texts, write.Value);
+        return HashIntoToken(request, idempotencyKey, fingerprintTexts, write.Value);
     }
 
-    /// <summary>Returns a token whose fingerprint covers the body, or null without an idempotency key.</summary>
-    public static IdempotencyToken? CreateToken(HttpRequest request, string? key, byte[] body) =>
-        key is null ? null : CreateToken(request, key, [], body);
+    /// <summary>
+    /// Returns the idempotency token for a transaction, or null if the request has no idempotency key. The token's
+    /// fingerprint covers the method and the raw body.
+    /// </summary>
+    public static IdempotencyToken? CreateToken(HttpRequest request, string? idempotencyKey, byte[] body) =>
+        idempotencyKey is null ? null : HashIntoToken(request, idempotencyKey, fingerprintTexts: [], body);
 
-    private static IdempotencyToken CreateToken(
+    private static IdempotencyToken HashIntoToken(
         HttpRequest request,
-        string key,
-        ReadOnlySpan<string?> texts,
+        string idempotencyKey,
+        ReadOnlySpan<string?> fingerprintTexts,
         byte[]? body
     )
     {
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         Append(hash, Encoding.UTF8.GetBytes(request.Method));
-        foreach (string? text in texts)
+        foreach (string? text in fingerprintTexts)
         {
             Append(hash, Encoding.UTF8.GetBytes(text ?? ""));
         }
@@ -96,10 +108,11 @@ internal static class IdempotencyKeys
         Append(hash, body);
         byte[] fingerprint = hash.GetHashAndReset();
 
-        // A second hash names the record. It includes the principal's id, so each principal has its own idempotency
-        // keys, and keeps them when its bearer token is replaced.
+        // A second hash gives the name of the idempotency record. It includes the id of the authenticated caller, so
+        // the idempotency keys of different callers cannot collide. For a caller from the tokens file, the id is its
+        // name, so its records stay valid when its bearer token is replaced.
         Append(hash, request.HttpContext.User is TokenPrincipal principal ? principal.Id : []);
-        Append(hash, Encoding.UTF8.GetBytes(key));
+        Append(hash, Encoding.UTF8.GetBytes(idempotencyKey));
         return new IdempotencyToken(
             InternalKeys.IdempotencyRecord(hash.GetHashAndReset()),
             fingerprint,
@@ -107,9 +120,9 @@ internal static class IdempotencyKeys
         );
     }
 
-    private static string? FindProblem(IHeaderDictionary headers, string? key)
+    private static string? FindProblem(IHeaderDictionary headers, string? idempotencyKey)
     {
-        if (string.IsNullOrEmpty(key) || key.Length > MaxCharacters)
+        if (string.IsNullOrEmpty(idempotencyKey) || idempotencyKey.Length > MaxCharacters)
         {
             return $"{KnownHeaders.IdempotencyKey} must be one string of 1 to {MaxCharacters} visible characters "
                 + "in double quotes, like \"8e03-40d5\"";
@@ -157,6 +170,7 @@ internal static class IdempotencyKeys
             $"{(int)write.Kind} {write.Increment} {write.TimeToLive?.Ticks} {write.ExpiresAt?.UtcTicks}"
         );
 
+    // Returns a condition (If-Match or If-None-Match) as a text for the fingerprint.
     private static string TagsOf(VersionMatch? match)
     {
         if (match is null)
@@ -178,7 +192,7 @@ internal static class IdempotencyKeys
         return string.Join(", ", match.Versions.Select(static version => $"\"{version}\""));
     }
 
-    // The length comes first. Otherwise different parts could have the same hash.
+    // Hashes the length before the bytes. Otherwise the parts "ab", "c" would give the same hash as "a", "bc".
     private static void Append(IncrementalHash hash, ReadOnlySpan<byte> part)
     {
         Span<byte> length = stackalloc byte[sizeof(int)];
@@ -187,21 +201,21 @@ internal static class IdempotencyKeys
         hash.AppendData(part);
     }
 
-    // Returns null if the text is neither a token nor a quoted string.
+    // Returns the idempotency key in a header's value, without quotes and escapes; null if the value is malformed.
     private static string? Unquote(string text)
     {
         if (!text.StartsWith('"'))
         {
-            return text.AsSpan().ContainsAnyExcept(TokenCharacters) ? null : text;
+            return text.AsSpan().ContainsAnyExcept(UnquotedCharacters) ? null : text;
         }
 
-        var key = new StringBuilder(text.Length);
+        var idempotencyKey = new StringBuilder(text.Length);
         for (int i = 1; i < text.Length; i++)
         {
             char character = text[i];
             if (character == '"')
             {
-                return i == text.Length - 1 ? key.ToString() : null;
+                return i == text.Length - 1 ? idempotencyKey.ToString() : null;
             }
 
             if (character == '\\')
@@ -223,7 +237,7 @@ internal static class IdempotencyKeys
                 return null;
             }
 
-            key.Append(character);
+            idempotencyKey.Append(character);
         }
 
         return null;

@@ -5,16 +5,23 @@ using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Server.Http.Requests;
 
-/// <summary>Sends the write of a request, with the position that its idempotency token needs. Thread-safe.</summary>
+/// <summary>
+/// Sends the write of an HTTP request. A write with an idempotency key must carry a committed position from before its
+/// first attempt. With it the primary can tell whether the request's idempotency record may have expired, and then
+/// refuses the write as outdated. This class supplies that position. Thread-safe.
+/// </summary>
 internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
 {
-    // The second attempt uses the position from the primary's refusal. It is outdated only if a new history has just
-    // begun.
+    // A write that is refused as outdated is sent again with the current position, which the refusal contains. That
+    // position is itself outdated only if a new history has just begun, so three attempts are enough.
     private const int MaxAttempts = 3;
 
-    private readonly RecentPosition _position = new(time);
+    private readonly RecentPosition _recentPosition = new(time);
 
-    /// <summary>Sends the write. Passes the client's position on, or uses one of this process.</summary>
+    /// <summary>
+    /// Sends the write. If the request has the header <c>Idempotency-Position</c>, uses that position, and the client
+    /// handles an outdated one. Otherwise uses a recent position that this process knows, and retries itself.
+    /// </summary>
     public ValueTask<WriteResult> WriteAsync(HttpContext context, Transaction transaction)
     {
         if (transaction.IdempotencyToken is null)
@@ -38,12 +45,12 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
         CancellationToken cancellationToken
     )
     {
-        CommittedPosition? position = _position.Value;
+        CommittedPosition? position = _recentPosition.Value;
         WriteResult result = default;
         for (int attempt = 0; attempt < MaxAttempts; attempt++)
         {
             result = await diststore.WriteAsync(transaction.WithPosition(position), cancellationToken);
-            _position.Update(result);
+            _recentPosition.Update(result);
             if (result.Outcome != WriteOutcome.Outdated)
             {
                 return result;
@@ -52,6 +59,8 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
             position = result.Committed;
         }
 
+        // Every attempt was refused, so nothing was done. This client sends no positions and could not act on
+        // "outdated", so it gets an error that tells it to try again.
         return result with
         {
             Outcome = WriteOutcome.Unavailable,

@@ -19,8 +19,9 @@ internal static class JsonBody
     /// <summary>The maximum nesting of objects and arrays.</summary>
     public const int MaxDepth = 8;
 
-    // Enough for all known member names, even if escaped. A longer name is refused early, because the serializer would
-    // copy it up to ten times.
+    // The maximum length of a JSON member's name. It is enough for all known names, even if they are escaped.
+    // CheckSyntax refuses a longer name before the serializer sees it, because the serializer would copy it up to ten
+    // times.
     private const int MaxNameBytes = 100;
 
     private static readonly ApiProblem NotJson = new(
@@ -79,6 +80,7 @@ internal static class JsonBody
 
         try
         {
+            // The serializer returns null for the body "null". The catch below reports that as an invalid value.
             value = JsonSerializer.Deserialize<T>(body, Options) ?? throw new JsonException();
             return true;
         }
@@ -132,6 +134,7 @@ internal static class JsonBody
         }
     }
 
+    // Makes an explicit null in the JSON an error. Properties are nullable only so that their members can be omitted.
     private static void RefuseNull(JsonTypeInfo type)
     {
         foreach (JsonPropertyInfo property in type.Properties)

@@ -7,13 +7,19 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Server.Http.Requests;
 
-/// <summary>Reads single values of JSON bodies. The serializer turns a wrong type into an error.</summary>
+/// <summary>
+/// Reads single values of JSON bodies. If a value has the wrong JSON type, the reader throws, and the serializer turns
+/// that into a <see cref="JsonException"/> with the value's path.
+/// </summary>
 internal static class JsonValues
 {
-    // A character of one byte can be written as six: \u0061.
+    // The longest key as a JSON string. With an escape, each byte of the key can take six: "a" as \u0061.
     private const int MaxEscapedTextBytes = 6 * KeyRules.MaxBytes;
 
-    /// <summary>Reads a string. Does not copy one that is too long for a key.</summary>
+    /// <summary>
+    /// Reads a string. Refuses one that is too long to be a key before it allocates it. No member of a request takes a
+    /// longer string, except values, which <see cref="ReadBase64"/> reads.
+    /// </summary>
     public static string ReadText(ref Utf8JsonReader reader)
     {
         if (reader.ValueSpan.Length > MaxEscapedTextBytes)
@@ -27,7 +33,8 @@ internal static class JsonValues
     /// <summary>Reads Base64 with padding and without whitespace (RFC 4648, section 4).</summary>
     public static byte[] ReadBase64(ref Utf8JsonReader reader)
     {
-        // Some clients escape the slash.
+        // Base64 needs no JSON escapes, but some clients write its slash as "\/". Only then is the text unescaped.
+        // Base64.IsValid skips white space, so the comparison of the lengths below refuses that.
         ReadOnlySpan<byte> text = reader.ValueIsEscaped
             ? Encoding.UTF8.GetBytes(reader.GetString()!)
             : reader.ValueSpan;

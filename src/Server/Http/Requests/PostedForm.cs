@@ -75,7 +75,8 @@ internal sealed record PostedForm(string Key, byte[] Value, string ContentType, 
             (form, error) = fields.ToForm();
         }
 
-        // Only the value stays in memory.
+        // The form has its own copy of the value, and the body is no longer needed. So keep only the value's size
+        // reserved.
         int valueBytes = form?.Value.Length ?? 0;
         lease.Release(body.Length - valueBytes);
         return (form, error);
@@ -92,7 +93,8 @@ internal sealed class FormFields(int maxValueBytes)
     private const int MaxBoundaryLength = 128;
     private const int MaxTtlBytes = 64;
 
-    // More than any known name has. Error messages show this much of an unknown one.
+    // The name of a field is cut to this length, which exceeds that of every known name. An error message shows the cut
+    // name.
     private const int MaxNameBytes = 40;
 
     private readonly Dictionary<string, Field> _fields = [];
@@ -142,9 +144,10 @@ internal sealed class FormFields(int maxValueBytes)
             int count = 0;
             while (await reader.ReadNextSectionAsync() is { } section)
             {
-                // The length of a section is known only after it has been read.
+                // The length of a section is known only after it has been read. With offset and length, the field can
+                // be a slice of the body.
                 await section.Body.DrainAsync(CancellationToken.None);
-                ReadOnlyMemory<byte> value = body.AsMemory(
+                ReadOnlyMemory<byte> content = body.AsMemory(
                     (int)section.BaseStreamOffset!.Value,
                     (int)section.Body.Length
                 );
@@ -154,7 +157,7 @@ internal sealed class FormFields(int maxValueBytes)
                     return ApiProblem.BadRequest($"the form has more than {MaxParts} parts");
                 }
 
-                ApiProblem? error = AddSection(section, value);
+                ApiProblem? error = AddSection(section, content);
                 if (error is not null)
                 {
                     return error;

@@ -18,7 +18,10 @@ internal static class RequestBody
         MemoryLease lease
     ) => ReadAsync(request, maxBytes, lease, ApiProblem.TooLarge(maxBytes));
 
-    /// <summary>Reads a body. Returns it or the error; <paramref name="tooLong"/> if it is too long.</summary>
+    /// <summary>
+    /// Reads a body. Returns it or the error. The error for more than <paramref name="maxBytes"/> is
+    /// <paramref name="tooLong"/>.
+    /// </summary>
     public static async ValueTask<(byte[]? Value, ApiProblem? Error)> ReadAsync(
         HttpRequest request,
         int maxBytes,
@@ -93,8 +96,8 @@ internal static class RequestBody
                     client?.WaitForBody();
                     if (buffer.Length == 0)
                     {
-                        // A client that has sent nothing holds no memory, so it needs no minimum rate. It is
-                        // disconnected only if connections are scarce.
+                        // A client that has sent no byte of its body holds no memory, so the memory limiter's minimum
+                        // rate does not apply. It is disconnected only if the process is short of connections.
                         read = await reader.ReadAsync();
                     }
                     else
@@ -140,7 +143,9 @@ internal static class RequestBody
         return null;
     }
 
-    // The token is not passed to ReadAsync: after a cancelled read, Kestrel assumes that the read is still in progress.
+    // Reads, and returns a result with IsCanceled if the memory limiter finds the client too slow. It uses
+    // CancelPendingRead and passes no cancellation token to ReadAsync. After a read that a token has cancelled, Kestrel
+    // would assume that the read is still in progress.
     private static async ValueTask<ReadResult> ReadAtMinimumRateAsync(PipeReader reader, MemoryLease lease)
     {
         await using CancellationTokenRegistration tooSlow = lease

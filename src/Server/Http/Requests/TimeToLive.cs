@@ -48,7 +48,8 @@ internal static class TimeToLive
             timeToLive = TimeSpan.FromTicks((long)(seconds * TimeSpan.TicksPerSecond));
         }
 
-        // The check uses the result, because a tiny positive number is rounded down to zero ticks.
+        // timeToLive is still null if the number is out of range, and then the comparison is false. It tests the ticks
+        // and not the seconds, because a tiny positive number is rounded down to zero ticks.
         problem = timeToLive > TimeSpan.Zero ? null : InvalidMessage;
         return problem is null;
     }

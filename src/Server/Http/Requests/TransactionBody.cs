@@ -10,12 +10,16 @@ internal sealed class TransactionBody
     public ConditionArray Conditions { get; init; } = [];
     public OperationArray Operations { get; init; } = [];
 
-    /// <summary>Converts a body. Returns the error, or null. <paramref name="lease"/> holds the values.</summary>
+    /// <summary>
+    /// Converts a body to a transaction. Returns the error, or null. Reserves the memory of the decoded values in
+    /// <paramref name="lease"/>.
+    /// </summary>
     public static ApiProblem? Read(byte[] body, int maxValueBytes, MemoryLease lease, out Transaction? transaction)
     {
         transaction = null;
 
-        // Four characters of Base64 become three bytes.
+        // The decoded values take at most three quarters of the body, because four characters of Base64 become three
+        // bytes.
         if (!lease.TryAcquire(body.Length / 4 * 3))
         {
             return ApiProblem.Busy;
@@ -55,6 +59,7 @@ internal sealed class ConditionBody
     public bool? Exists { get; init; }
     public byte[]? Value { get; init; }
 
+    /// <summary>Returns why the condition is invalid, or null.</summary>
     public string? Problem()
     {
         object?[] expected = [Version, Exists, Value];
@@ -83,7 +88,8 @@ internal sealed class ConditionBody
 }
 
 /// <summary>
-/// An operation of a transaction. Exactly one of put, delete, add and touch is set, and holds the key.
+/// An operation of a transaction. Exactly one of <see cref="Put"/>, <see cref="Delete"/>, <see cref="Add"/> and
+/// <see cref="Touch"/> is set, and holds the key. Add increases a number; touch changes only the expiry.
 /// </summary>
 internal sealed class OperationBody
 {
@@ -93,8 +99,14 @@ internal sealed class OperationBody
     public string? Touch { get; init; }
     public byte[]? Value { get; init; }
     public string? ContentType { get; init; }
+
+    /// <summary>
+    /// The time to live; <see cref="Timeout.InfiniteTimeSpan"/> for <c>"none"</c>, which removes the expiry.
+    /// </summary>
     public TimeSpan? Ttl { get; init; }
     public DateTimeOffset? ExpiresAt { get; init; }
+
+    /// <summary>The amount that <see cref="Add"/> adds.</summary>
     public long? By { get; init; }
 
     internal string? Key => Put ?? Delete ?? Add ?? Touch;
@@ -204,7 +216,7 @@ internal sealed class OperationBody
     }
 }
 
-/// <summary>The conditions of a transaction, each with a key of its own.</summary>
+/// <summary>The conditions of a transaction. No two of them may have the same key.</summary>
 internal sealed class ConditionArray() : BoundedArray<ConditionBody>(Transaction.MaxConditions)
 {
     protected override string? Problem(ConditionBody item)
@@ -219,7 +231,7 @@ internal sealed class ConditionArray() : BoundedArray<ConditionBody>(Transaction
     }
 }
 
-/// <summary>The operations of a transaction, each with a key of its own.</summary>
+/// <summary>The operations of a transaction. No two of them may have the same key.</summary>
 internal sealed class OperationArray() : BoundedArray<OperationBody>(Transaction.MaxOperations)
 {
     protected override string? Problem(OperationBody item)

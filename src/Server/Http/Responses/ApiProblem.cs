@@ -11,12 +11,12 @@ namespace Diststore.Server.Http.Responses;
 /// <param name="Detail">The message for people.</param>
 /// <param name="Allow">With 405, the methods that the route supports.</param>
 /// <param name="Node">The node that responded, if any.</param>
-/// <param name="Read">The result of a read, if the response describes its freshness.</param>
+/// <param name="Read">The read whose age and cache status the response reports in its headers, if any.</param>
 /// <param name="ClosesConnection">True to close the connection instead of reading the rest of the body.</param>
 /// <param name="Size">With 416, the length of the value in bytes.</param>
 /// <param name="CacheControl">The value of <c>Cache-Control</c>; <c>no-store</c> by default for JSON.</param>
 /// <param name="Failed">With 412, the indexes of the conditions that a transaction did not meet.</param>
-/// <param name="Position">The position for the client's next attempt, if its own is outdated.</param>
+/// <param name="Position">With an outdated <c>Idempotency-Position</c>, the one for the next attempt.</param>
 internal sealed record ApiProblem(
     int Status,
     string Type,
@@ -59,6 +59,7 @@ internal sealed record ApiProblem(
     public static ApiProblem Forbidden(string detail) =>
         new(StatusCodes.Status403Forbidden, ProblemType.Forbidden, detail);
 
+    /// <summary>Returns the error for a value that is too long to be stored.</summary>
     public static ApiProblem TooLarge(int maxValueBytes) =>
         new(
             StatusCodes.Status413PayloadTooLarge,
@@ -67,6 +68,7 @@ internal sealed record ApiProblem(
             ClosesConnection: true
         );
 
+    /// <summary>Returns the error for a JSON body that is too long as a whole.</summary>
     public static ApiProblem BodyTooLarge(int maxBytes) =>
         new(
             StatusCodes.Status413PayloadTooLarge,
@@ -94,6 +96,7 @@ internal sealed record ApiProblem(
             ClosesConnection: true
         );
 
+    /// <summary>Returns the error for a request on one key whose conditional header is not met.</summary>
     public static ApiProblem ConditionFailed(string? node) =>
         new(
             StatusCodes.Status412PreconditionFailed,
@@ -102,6 +105,9 @@ internal sealed record ApiProblem(
             Node: node
         );
 
+    /// <summary>
+    /// Returns the error for a transaction; <paramref name="failed"/> has the indexes of its unmet conditions.
+    /// </summary>
     public static ApiProblem ConditionsFailed(string? node, int[] failed) =>
         new(
             StatusCodes.Status412PreconditionFailed,

@@ -11,17 +11,20 @@ namespace Diststore.Server.Http.Responses;
 /// </summary>
 internal static class ByteRange
 {
-    /// <summary>Reduces the body to the requested range. Returns false if the range is outside the value.</summary>
+    /// <summary>
+    /// Reduces the body to the requested range, and sets the status 206 and <c>Content-Range</c>. If the range is
+    /// ignored, changes nothing and returns true. Returns false only if the range is outside the value.
+    /// </summary>
     public static bool TryApply(
-        IHeaderDictionary request,
+        IHeaderDictionary requestHeaders,
         Entry entry,
         HttpResponse response,
         ref ReadOnlyMemory<byte> body
     )
     {
         if (
-            !MatchesIfRange(request.IfRange.ToString(), entry)
-            || !RangeHeaderValue.TryParse(request.Range.ToString(), out RangeHeaderValue? range)
+            !MatchesIfRange(requestHeaders.IfRange.ToString(), entry)
+            || !RangeHeaderValue.TryParse(requestHeaders.Range.ToString(), out RangeHeaderValue? range)
             || !range.Unit.Equals("bytes", StringComparison.OrdinalIgnoreCase)
             || range.Ranges.Count != 1
         )
@@ -38,7 +41,8 @@ internal static class ByteRange
             return false;
         }
 
-        // An empty value has no valid Content-Range.
+        // Only a suffix range like "-500" gets here with an empty value. No Content-Range can describe zero bytes, so
+        // the range is ignored.
         if (length == 0)
         {
             return true;
@@ -66,7 +70,8 @@ internal static class ByteRange
         return true;
     }
 
-    // Dates never match, because entries have no modification time.
+    // If-Range has an entity tag or a date. A date never matches, because entries have no modification time. Local-only
+    // entries have the version zero and no entity tag, so they never match either.
     private static bool MatchesIfRange(string ifRange, Entry entry)
     {
         if (ifRange.Length == 0)

@@ -8,6 +8,8 @@ namespace Diststore.Server.Http.Responses;
 internal static class KnownHeaders
 {
     public const string NodeName = "Diststore-Node";
+
+    /// <summary>The sequence of a write in the log. A later read can ask for a result that includes it.</summary>
     public const string Sequence = "Diststore-Sequence";
 
     /// <summary>The remaining time to live of a value in whole seconds, rounded up.</summary>
@@ -22,13 +24,16 @@ internal static class KnownHeaders
     /// <summary>The time during which the client may repeat the write, in whole seconds.</summary>
     public const string IdempotencyLifetime = "Idempotency-Lifetime";
 
-    /// <summary>A <see cref="CommittedPosition"/>. In a request it is from before the first attempt.</summary>
+    /// <summary>
+    /// A <see cref="CommittedPosition"/>. A request has one from before its first attempt. A response has a newer one
+    /// for later requests.
+    /// </summary>
     public const string IdempotencyPosition = "Idempotency-Position";
 
     /// <summary>Marks a write whose earlier attempt may still be on its way.</summary>
     public const string IdempotencyRepeat = "Idempotency-Repeat";
 
-    /// <summary>Marks the stored response to an earlier request with the same key.</summary>
+    /// <summary>Marks the stored response to an earlier request with the same idempotency key.</summary>
     public const string Replayed = "Idempotency-Replayed";
 
     public const string ResourcePolicy = "Cross-Origin-Resource-Policy";
@@ -47,7 +52,10 @@ internal static class KnownHeaders
     private const string OctetStream = "application/octet-stream";
     private const int MaxContentTypeLength = 255;
 
-    /// <summary>Returns the media type of a stored value; by default bytes (RFC 9110, section 8.3).</summary>
+    /// <summary>
+    /// Returns the media type of a stored value; <c>application/octet-stream</c> if it has none (RFC 9110, section
+    /// 8.3).
+    /// </summary>
     public static string MediaTypeOf(string? stored) => string.IsNullOrEmpty(stored) ? OctetStream : stored;
 
     /// <summary>Returns the reason why a media type cannot be stored, or null.</summary>

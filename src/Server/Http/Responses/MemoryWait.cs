@@ -5,8 +5,10 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Responses;
 
 /// <summary>
-/// A feature of a request that retries a read whose response did not fit into the <see cref="MemoryLimiter"/>. The
-/// read releases all its memory before it waits, so there are no deadlocks.
+/// The scheduled retry of a read whose response did not fit into the <see cref="MemoryLimiter"/>. The read's handler
+/// stores it in the features of the request and returns, which releases all of the read's memory. Then
+/// <c>MemoryWaitMiddleware</c> calls <see cref="ServeAsync"/>. So no request waits for memory while it holds some, and
+/// there are no deadlocks.
 /// </summary>
 /// <param name="bytes">The memory for the response, in bytes.</param>
 /// <param name="retry">Repeats the read; null if the whole request can be repeated.</param>
@@ -15,15 +17,18 @@ internal sealed class MemoryWait(long bytes, Func<Task>? retry)
     /// <summary>The maximum wait. After it the request returns <see cref="ApiProblem.Busy"/>.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
 
-    private MemoryLease? _lease;
-
-    /// <summary>Creates a lease for a response, or returns the one that the request has waited for.</summary>
-    public static MemoryLease Open(HttpContext context, MemoryLimiter memory) =>
-        context.Features.Get<MemoryWait>()?._lease ?? memory.Open(MemoryUse.Response);
+    private MemoryLease? _retryLease; // null until ServeAsync begins
 
     /// <summary>
-    /// Schedules the retry of a read. The caller must then return without a response. Rejects the request instead if it
-    /// has waited before, or if it cannot be repeated: its body was read, and <paramref name="retry"/> is missing.
+    /// Creates a lease for a response. During a retry, returns the lease that has waited for the memory instead.
+    /// </summary>
+    public static MemoryLease Open(HttpContext context, MemoryLimiter memory) =>
+        context.Features.Get<MemoryWait>()?._retryLease ?? memory.Open(MemoryUse.Response);
+
+    /// <summary>
+    /// Schedules the retry of a read. The caller must then return without a response. Rejects the request as busy
+    /// instead if it has waited before, or if it cannot be repeated. GET and HEAD can be repeated as a whole. Other
+    /// requests need <paramref name="retry"/>, because their body cannot be read twice.
     /// </summary>
     public static Task RetryOrRejectAsync(HttpContext context, long bytes, Func<Task>? retry = null)
     {
@@ -35,11 +40,15 @@ internal sealed class MemoryWait(long bytes, Func<Task>? retry)
         }
 
         context.Features.Set(new MemoryWait(bytes, retry));
+
+        // This status is only a mark for Of, and is not sent: ServeAsync clears the response.
         context.Response.StatusCode = ApiProblem.Busy.Status;
         return Task.CompletedTask;
     }
 
-    /// <summary>Returns the scheduled retry of a request; null if there is none.</summary>
+    /// <summary>
+    /// Returns the scheduled retry of a request; null if there is none, or if it has already started.
+    /// </summary>
     public static MemoryWait? Of(HttpContext context)
     {
         // RetryOrRejectAsync sets this status. Checking it first saves other requests the look-up of the feature.
@@ -49,15 +58,15 @@ internal sealed class MemoryWait(long bytes, Func<Task>? retry)
         }
 
         MemoryWait? wait = context.Features.Get<MemoryWait>();
-        bool hasStarted = wait?._lease is not null;
-        return hasStarted ? null : wait;
+        bool hasRetryStarted = wait?._retryLease is not null;
+        return hasRetryStarted ? null : wait;
     }
 
     /// <summary>Waits for memory and repeats the read.</summary>
-    public async Task ServeAsync(HttpContext context, MemoryLimiter memory, RequestDelegate serve)
+    public async Task ServeAsync(HttpContext context, MemoryLimiter memory, RequestDelegate repeatRequest)
     {
         using MemoryLease lease = memory.Open(MemoryUse.Response);
-        _lease = lease;
+        _retryLease = lease;
         if (!await lease.AcquireAsync(bytes, Timeout, context.RequestAborted))
         {
             await Problems.WriteAsync(context, ApiProblem.Busy);
@@ -67,7 +76,7 @@ internal sealed class MemoryWait(long bytes, Func<Task>? retry)
         context.Response.Clear();
         if (retry is null)
         {
-            await serve(context);
+            await repeatRequest(context);
         }
         else
         {

@@ -8,33 +8,39 @@ using Microsoft.Extensions.Primitives;
 
 namespace Diststore.Server.Http.Responses;
 
-/// <summary>Headers with the name of the responding node and its cache status. The values are cached.</summary>
+/// <summary>
+/// Sets the headers that say which node responded, and whether it answered from its own data (<c>Cache-Status</c>, RFC
+/// 9211). An instance holds the ready-made header values of one node, so that a response need not build them.
+/// </summary>
 internal sealed class NodeHeaders
 {
     private const string CacheStatusName = "Cache-Status";
 
-    // More than a cluster has nodes. The values of further nodes are not cached.
-    private const int MaxCached = 1024;
+    // More than a cluster has nodes. For further nodes, the header values are built for each response.
+    private const int MaxInstances = 1024;
 
-    private static readonly ConcurrentDictionary<string, NodeHeaders> Cache = new(StringComparer.Ordinal);
+    private static readonly ConcurrentDictionary<string, NodeHeaders> InstancesByNode = new(StringComparer.Ordinal);
 
-    // Allowed in a token after its first letter (RFC 8941, section 3.3.4).
-    private static readonly SearchValues<char> TokenCharacters = SearchValues.Create(
+    // The characters that a name may have without quotes, after its first letter ("token" in RFC 8941, section 3.3.4).
+    private static readonly SearchValues<char> UnquotedCharacters = SearchValues.Create(
         "!#$%&'*+-.^_`|~:/0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
     );
 
     private readonly StringValues _name;
-    private readonly StringValues[] _cacheStatus; // two per Forwarding: without and with "stored"
+
+    // Two values of Cache-Status for each member of the enum Forwarding: without "stored", and with it. "stored" means
+    // that the node has kept a copy.
+    private readonly StringValues[] _cacheStatus;
 
     private NodeHeaders(string node)
     {
-        // Kestrel throws on other characters.
+        // Kestrel throws if a header value has characters other than visible ASCII, so such a name is percent-encoded.
         string name = HeaderText.IsVisibleAscii(node) ? node : Uri.EscapeDataString(node);
-        string cacheName = ToTokenOrString(name);
+        string cacheName = QuoteIfNeeded(name);
         _name = name;
 
-        // RFC 9211, sections 2.1 and 2.2. A key has one response, so "uri-miss" is more exact than "miss".
-        // The states are in the order of the enum Forwarding.
+        // The states are in the order of the enum Forwarding (RFC 9211, sections 2.1 and 2.2). "uri-miss" says that the
+        // node had nothing for the key. The RFC prefers it to the less specific "miss".
         string[] states = ["hit", "fwd=uri-miss", "fwd=stale", "fwd=request"];
         _cacheStatus =
         [
@@ -60,6 +66,8 @@ internal sealed class NodeHeaders
         headers[KnownHeaders.NodeName] = values._name;
         int statusIndex = ((int)read.Forwarding * 2) + (read.IsStored ? 1 : 0);
         headers[CacheStatusName] = values._cacheStatus[statusIndex];
+
+        // The maximum means that the age is unknown.
         if (read.Age != TimeSpan.MaxValue)
         {
             headers.Age = (read.Age.Ticks / TimeSpan.TicksPerSecond).ToString(CultureInfo.InvariantCulture);
@@ -85,23 +93,24 @@ internal sealed class NodeHeaders
 
     private static NodeHeaders Of(string node)
     {
-        if (!Cache.TryGetValue(node, out NodeHeaders? values))
+        if (!InstancesByNode.TryGetValue(node, out NodeHeaders? values))
         {
             values = new NodeHeaders(node);
-            if (Cache.Count < MaxCached)
+            if (InstancesByNode.Count < MaxInstances)
             {
-                Cache[node] = values;
+                InstancesByNode[node] = values;
             }
         }
 
         return values;
     }
 
-    // Returns a token if possible, otherwise a quoted string (RFC 8941, sections 3.3.3 and 3.3.4).
-    private static string ToTokenOrString(string name)
+    // Returns the name as it is if the header's syntax allows that, otherwise as a quoted string (RFC 8941, sections
+    // 3.3.3 and 3.3.4).
+    private static string QuoteIfNeeded(string name)
     {
         bool startsWithLetter = name.Length > 0 && char.IsAsciiLetter(name[0]);
-        if (startsWithLetter && !name.AsSpan().ContainsAnyExcept(TokenCharacters))
+        if (startsWithLetter && !name.AsSpan().ContainsAnyExcept(UnquotedCharacters))
         {
             return name;
         }

@@ -1,8 +1,9 @@
 namespace Diststore.Server.Http.Responses;
 
 /// <summary>
-/// Error codes for programs: the end of the member <c>type</c> (RFC 9457), or the header <c>Diststore-Problem</c> of
-/// plain-text responses. Their meaning never changes.
+/// Error codes for programs. In a JSON error, the member <c>type</c> is <see cref="Namespace"/> followed by the code
+/// (RFC 9457). A plain-text error has the code in the header <c>Diststore-Problem</c>. The meaning of a code never
+/// changes.
 /// </summary>
 internal static class ProblemType
 {
@@ -91,6 +92,6 @@ internal static class ProblemType
             _ => BadRequest,
         };
 
-    /// <summary>Returns whether a later attempt can succeed.</summary>
+    /// <summary>Returns whether the request had no effect, and a later attempt can succeed.</summary>
     public static bool IsTransient(string type) => type is NothingDone or NotKnown or Busy;
 }

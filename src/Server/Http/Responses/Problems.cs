@@ -65,8 +65,8 @@ internal static class Problems
     {
         headers.XContentTypeOptions = KnownHeaders.NoSniff;
 
-        // Stored values have this header too. Otherwise a web page of another origin could tell a missing key from an
-        // existing one.
+        // Responses with a stored value have this header, so browsers block them for web pages of other origins. Errors
+        // need it too. Otherwise such a page could tell a missing key from an existing one.
         headers[KnownHeaders.ResourcePolicy] = KnownHeaders.SameOrigin;
         switch (error.Status)
         {
@@ -86,6 +86,7 @@ internal static class Problems
             headers.RetryAfter = "1";
         }
 
+        // Assigning null sets no header.
         headers[KnownHeaders.IdempotencyPosition] = error.Position?.ToString();
         if (error.CacheControl.Count > 0)
         {

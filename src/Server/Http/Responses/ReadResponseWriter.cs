@@ -12,12 +12,13 @@ namespace Diststore.Server.Http.Responses;
 /// <summary>Writes responses to reads of single keys.</summary>
 internal sealed class ReadResponseWriter(ServerOptions options)
 {
-    // HTTP caches must revalidate by ETag instead of guessing a lifetime. Shared caches must not store responses that
-    // require a token (RFC 9111, sections 4.2.2 and 5.2.2).
+    // "no-cache" makes HTTP caches revalidate by ETag instead of guessing a lifetime. "private" keeps shared caches
+    // from storing responses that require a bearer token (RFC 9111, sections 4.2.2 and 5.2.2).
     private readonly StringValues _cacheControl = options.HasTokens ? "private, no-cache" : "no-cache";
 
     /// <summary>
-    /// Writes the result of a read. A local hit is complete already, so it needs no async state machine.
+    /// Waits for a read and writes its result. The task of a hit is complete already, so the method is not async: a hit
+    /// then needs no state machine.
     /// </summary>
     public Task WriteAsync(HttpContext context, ValueTask<ReadResult> read)
     {
@@ -29,12 +30,14 @@ internal sealed class ReadResponseWriter(ServerOptions options)
         return AwaitAndWriteAsync(context, read);
     }
 
-    /// <summary>Counts the keys of a read for which another process was called.</summary>
-    public void CountForwarded(HttpContext context, in ReadResult result, int keys = 1)
+    /// <summary>
+    /// Counts the read's keys as forwarded in the stats, unless this process answered the read from its own data.
+    /// </summary>
+    public void CountForwarded(HttpContext context, in ReadResult result, int keyCount = 1)
     {
         if (result.Forwarding != Forwarding.None || result.Node != options.Name)
         {
-            context.Features.Get<TrackedConnection>()?.Stats.AddForwarded(keys);
+            context.Features.Get<TrackedConnection>()?.Stats.AddForwarded(keyCount);
         }
     }
 
@@ -89,8 +92,9 @@ internal sealed class ReadResponseWriter(ServerOptions options)
         await WriteResultAsync(context, result);
     }
 
-    // Converts a Redis collection to JSON if the client accepts JSON. Returns null for a string or a malformed
-    // collection, which the client gets unchanged.
+    // Converts a value that Redis commands have stored as a collection to JSON, if the client accepts JSON. Returns
+    // null if the client gets the stored bytes: it does not accept JSON, the value is no collection, or the collection
+    // is malformed. For every collection, also sets the header Vary, because the response depends on Accept.
     private static byte[]? ToJsonIfAccepted(HttpContext context, Entry entry)
     {
         ValueKind kind = CollectionValues.KindOf(entry.ContentType);
@@ -114,7 +118,7 @@ internal sealed class ReadResponseWriter(ServerOptions options)
     {
         IHeaderDictionary headers = context.Response.Headers;
 
-        // Local-only entries have no version. All of their values would have the same ETag.
+        // Local-only entries all have the version zero. They get no ETag, because it would not change with the value.
         if (result.Entry!.Version != LogPosition.Zero)
         {
             headers.ETag = result.Entry.ETag;
@@ -127,7 +131,8 @@ internal sealed class ReadResponseWriter(ServerOptions options)
     private ApiProblem ToProblem(in ReadResult result) =>
         result.Outcome switch
         {
-            // A node that looked only in its own store knows nothing about the freshness of the result.
+            // Without forwarding, the node has looked only at its own data, and knows nothing about the freshness of
+            // "not found". Read is then null, so the response has no headers for age and cache status.
             ReadOutcome.NotFound => new ApiProblem(
                 StatusCodes.Status404NotFound,
                 ProblemType.NoSuchKey,

@@ -18,6 +18,10 @@ namespace Diststore.Server.Http.Responses;
 [JsonSerializable(typeof(ProblemDetails))]
 [JsonSerializable(typeof(TransactionResponse))]
 [JsonSerializable(typeof(int[]))] // for the extension "failed" of a problem
+/// <summary>
+/// The JSON responses that contain no stored values. <c>openapi.json</c> describes their members. A record named
+/// "Response" is a whole response, and one named "Body" is an object within a response.
+/// </summary>
 internal sealed partial class ResponseBodies : JsonSerializerContext;
 
 internal sealed record AccessResponse(string? Name, TokenRole Role, string? Prefix);
@@ -28,7 +32,8 @@ internal sealed record DeleteResponse(long Deleted, bool More);
 
 internal sealed record TransactionResponse(IEnumerable<ResultBody> Results);
 
-// The number is a string, because many JSON parsers lose precision above 53 bits.
+// The result of one operation of a transaction. Number is the new value after an addition. It is a string, because many
+// JSON parsers lose precision above 53 bits.
 internal sealed record ResultBody(string Key, string? Version, string? Number);
 
 internal sealed record ClusterResponse(
@@ -45,7 +50,7 @@ internal sealed record ClusterResponse(
 );
 
 internal sealed record MastersBody(
-    int Number,
+    int Number, // the API defines this member as always 0
     long Epoch,
     string Primary,
     string? Secondary,
@@ -55,8 +60,10 @@ internal sealed record MastersBody(
     IEnumerable<MissingBody> Missing
 );
 
+// A missing master that the cluster waits for: one in sync, or one with a restart reservation.
 internal sealed record MissingBody(string Name, DateTimeOffset Since, bool Maintenance);
 
+// Applied is the node's applied position, Last the end of its log, and Version the version of its software.
 internal sealed record NodeBody(
     string Name,
     string Role,

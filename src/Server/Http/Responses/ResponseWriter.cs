@@ -15,17 +15,22 @@ namespace Diststore.Server.Http.Responses;
 internal static class ResponseWriter
 {
     /// <summary>
-    /// The size of a piece in bytes. A longer body is sent in pieces, so that Kestrel buffers only a part of it, and
-    /// reserves memory first. A shorter body reserves memory only if the client does not read it at once. With HTTP/2,
-    /// bodies from <see cref="Http2Requests.BufferedBytes"/> count as long, because Kestrel waits for their client.
+    /// The size in bytes of the pieces in which a long body is sent, so that Kestrel buffers only a part of it. A body
+    /// is long if it exceeds this size, and then reserves its memory before it is sent. A short body is written at
+    /// once, and reserves memory only if the write has to wait for the client. With HTTP/2, a body is long from
+    /// <see cref="Http2Requests.BufferedBytes"/> on, because Kestrel already waits for the client at that size.
     /// </summary>
     public const int PieceBytes = 32 * 1024;
 
-    /// <summary>The maximum that Kestrel buffers for a slow client, in bytes.</summary>
+    /// <summary>
+    /// The maximum that Kestrel buffers for a slow client, in bytes: its full buffer, and the piece that overfills it.
+    /// </summary>
     public const int BufferedBytes = ClientPorts.ResponseBufferBytes + PieceBytes;
 
     /// <summary>
-    /// Writes the result of a write. After a success, <paramref name="writeSuccess"/> writes the body.
+    /// Responds to a write request. After a success, sets the headers and lets <paramref name="writeSuccess"/> send the
+    /// status and the body. <paramref name="requestedNode"/> is the node that the client named, if any; it is used only
+    /// in the error for an unknown node.
     /// </summary>
     public static Task WriteAsync(
         HttpContext context,
@@ -93,7 +98,10 @@ internal static class ResponseWriter
         headers[KnownHeaders.ResourcePolicy] = KnownHeaders.SameOrigin;
     }
 
-    /// <summary>Enforces the minimum rate, and aborts a slower client until the registration is disposed.</summary>
+    /// <summary>
+    /// Aborts the request if the <see cref="MemoryLimiter"/> finds its client too slow while memory is scarce.
+    /// Disposing of the result ends this.
+    /// </summary>
     public static CancellationTokenRegistration AbortIfTooSlow(HttpContext context, MemoryLease lease)
     {
         CancellationToken tooSlow = lease.EnforceMinimumRate();
@@ -198,21 +206,24 @@ internal static class ResponseWriter
             return ReserveAndSendPiecesAsync(context, body, ignoresMemoryLimit);
         }
 
-        ValueTask<FlushResult> sent = response.BodyWriter.WriteAsync(body);
-        if (sent.IsCompletedSuccessfully)
+        ValueTask<FlushResult> write = response.BodyWriter.WriteAsync(body);
+        if (write.IsCompletedSuccessfully)
         {
             return Task.CompletedTask;
         }
 
         if (ignoresMemoryLimit)
         {
-            return sent.AsTask();
+            return write.AsTask();
         }
 
-        return ReserveAndWaitForClientAsync(context, sent.AsTask());
+        return ReserveAndWaitForClientAsync(context, write.AsTask());
     }
 
-    /// <summary>Sends a body. <paramref name="lease"/> holds its memory and <see cref="BufferedBytes"/>.</summary>
+    /// <summary>
+    /// Sends a body whose memory is reserved already. <paramref name="lease"/> must hold the size of the body plus
+    /// <see cref="BufferedBytes"/>.
+    /// </summary>
     public static Task SendAsync(HttpContext context, ReadOnlyMemory<byte> body, MemoryLease lease)
     {
         context.Response.Headers.XContentTypeOptions = KnownHeaders.NoSniff;
@@ -253,15 +264,15 @@ internal static class ResponseWriter
         for (int start = 0; start < body.Length; start += PieceBytes)
         {
             int length = Math.Min(PieceBytes, body.Length - start);
-            ValueTask<FlushResult> sent = writer.WriteAsync(body.Slice(start, length));
+            ValueTask<FlushResult> write = writer.WriteAsync(body.Slice(start, length));
             FlushResult flushed;
-            if (sent.IsCompletedSuccessfully)
+            if (write.IsCompletedSuccessfully)
             {
-                flushed = sent.Result;
+                flushed = write.Result;
             }
             else
             {
-                flushed = await WaitForClientAsync(context, sent.AsTask(), lease);
+                flushed = await WaitForClientAsync(context, write.AsTask(), lease);
             }
 
             bool hasClientDisconnected = flushed.IsCompleted;
@@ -275,31 +286,32 @@ internal static class ResponseWriter
     }
 
     // Kestrel buffers the response until the client reads it, so the buffer counts against the memory limit.
-    private static async Task ReserveAndWaitForClientAsync(HttpContext context, Task<FlushResult> sent)
+    private static async Task ReserveAndWaitForClientAsync(HttpContext context, Task<FlushResult> write)
     {
         using MemoryLease? lease = Limiter(context)?.Open(MemoryUse.Response);
         if (lease is not null && !lease.TryAcquire(BufferedBytes))
         {
-            // The response has started, so it cannot become an error.
+            // No memory is left for the buffer. The response has started, so it cannot become an error. The abort also
+            // ends the write, which is still awaited below.
             context.Abort();
         }
 
-        await WaitForClientAsync(context, sent, lease);
+        await WaitForClientAsync(context, write, lease);
     }
 
     private static async Task<FlushResult> WaitForClientAsync(
         HttpContext context,
-        Task<FlushResult> sent,
+        Task<FlushResult> write,
         MemoryLease? lease
     )
     {
         if (lease is null)
         {
-            return await sent;
+            return await write;
         }
 
         await using CancellationTokenRegistration abortIfSlow = AbortIfTooSlow(context, lease);
-        return await sent;
+        return await write;
     }
 
     private static MemoryLimiter? Limiter(HttpContext context) => context.RequestServices.GetService<MemoryLimiter>();

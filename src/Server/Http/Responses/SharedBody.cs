@@ -1,8 +1,8 @@
 namespace Diststore.Server.Http.Responses;
 
 /// <summary>
-/// Caches the serialized form of the latest value. Many open dashboards request the same value at the same time, so it
-/// is serialized only once. Thread-safe.
+/// Caches the response body for the latest object, such as the cluster's status. Many open dashboards get the same
+/// object at the same time, so it is serialized only once. Thread-safe.
 /// </summary>
 /// <param name="serialize">Serializes a value.</param>
 internal sealed class SharedBody<T>(Func<T, byte[]> serialize)
@@ -10,7 +10,9 @@ internal sealed class SharedBody<T>(Func<T, byte[]> serialize)
 {
     private volatile CachedBody? _last;
 
-    /// <summary>Returns the body of a value.</summary>
+    /// <summary>
+    /// Returns the serialized object. Reuses the last body if this is the same instance as in the last call.
+    /// </summary>
     public byte[] Get(T value)
     {
         CachedBody? last = _last;

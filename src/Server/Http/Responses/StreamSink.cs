@@ -17,7 +17,7 @@ internal sealed class StreamSink(
     // Bytes that are collected before they are sent.
     private const int BufferBytes = 16 * 1024;
 
-    private int _buffered; // bytes
+    private int _unflushedBytes;
     private long _lastFlush = time.GetTimestamp();
 
     /// <summary>The time since the last flush.</summary>
@@ -30,11 +30,11 @@ internal sealed class StreamSink(
     {
         while (bytes.Length > 0)
         {
-            int length = Math.Min(bytes.Length, BufferBytes - _buffered);
+            int length = Math.Min(bytes.Length, BufferBytes - _unflushedBytes);
             writer.Write(bytes.Span[..length]);
             bytes = bytes[length..];
-            _buffered += length;
-            if (_buffered == BufferBytes)
+            _unflushedBytes += length;
+            if (_unflushedBytes == BufferBytes)
             {
                 await FlushAsync();
             }
@@ -46,7 +46,7 @@ internal sealed class StreamSink(
     /// <exception cref="OperationCanceledException">The client disconnected, or the stream was cancelled.</exception>
     public async ValueTask FlushAsync()
     {
-        _buffered = 0;
+        _unflushedBytes = 0;
         ValueTask<FlushResult> flush = writer.FlushAsync(CancellationToken.None);
         FlushResult result = flush.IsCompletedSuccessfully ? flush.Result : await WaitAsync(flush.AsTask());
         if (result.IsCompleted || result.IsCanceled)
@@ -63,6 +63,8 @@ internal sealed class StreamSink(
         {
             return await flush.WaitAsync(timeout, time, cancellationToken);
         }
+
+        // The filter lets a TimeoutException of the flush itself through. Only the timeout of this wait is converted.
         catch (TimeoutException) when (!flush.IsFaulted)
         {
             throw new ClientTooSlowException($"the client has read nothing for {timeout.TotalSeconds} s");

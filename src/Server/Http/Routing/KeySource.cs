@@ -1,6 +1,9 @@
 namespace Diststore.Server.Http.Routing;
 
-/// <summary>Says how the keys of a route's requests are found, so that a token's prefix can be enforced.</summary>
+/// <summary>
+/// Says where the requests of a route name the keys of entries. A bearer token can be limited to the keys with a
+/// prefix, and the check of that limit must find the keys.
+/// </summary>
 internal enum KeySource
 {
     /// <summary>The route does not say where its keys are. A token with a prefix cannot use the route.</summary>

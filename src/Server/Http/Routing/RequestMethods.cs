@@ -4,7 +4,8 @@ namespace Diststore.Server.Http.Routing;
 
 /// <summary>
 /// Case-sensitive tests of the request method (RFC 9110, section 9.1). <see cref="HttpMethods"/> ignores the case, but
-/// Kestrel does not: it would wait for the body of a response to <c>head</c>.
+/// Kestrel does not. If a handler took a lowercase <c>head</c> for HEAD and sent no body, Kestrel would still expect
+/// one.
 /// </summary>
 internal static class RequestMethods
 {

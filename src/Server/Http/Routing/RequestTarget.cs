@@ -31,7 +31,9 @@ internal readonly struct RequestTarget
         _pathEnd = pathEnd;
     }
 
-    /// <summary>The index in <see cref="Path"/> at which the key begins.</summary>
+    /// <summary>
+    /// The index in <see cref="Path"/> at which the key begins; -1 if the route has no key in its path.
+    /// </summary>
     public int KeyStart { get; init; }
 
     /// <summary>The path. It starts with a slash.</summary>
@@ -39,6 +41,7 @@ internal readonly struct RequestTarget
     {
         get
         {
+            // _pathEnd is 0 in the default value of this struct, which Of returns for a target that cannot be split.
             bool hasPath = _pathStart != NoPath && _pathEnd > 0;
             return hasPath ? _raw.AsSpan(_pathStart, _pathEnd - _pathStart) : "/";
         }
@@ -65,6 +68,7 @@ internal readonly struct RequestTarget
     {
         get
         {
+            // _raw is null in the default value of this struct.
             bool hasQuery = _raw is not null && _pathEnd < _raw.Length;
             return hasQuery ? _raw.AsSpan(_pathEnd + 1) : [];
         }
@@ -73,7 +77,7 @@ internal readonly struct RequestTarget
     /// <summary>Returns the target of a request. A target without a path counts as <c>/</c>.</summary>
     public static RequestTarget Of(HttpContext context)
     {
-        // The result is ignored, because RequestCheckMiddleware refuses invalid targets.
+        // A failure of TryParse is ignored here, because RequestCheckMiddleware refuses such a request.
         string raw = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
         _ = TryParse(raw, out RequestTarget target, out _);
 
@@ -96,7 +100,8 @@ internal readonly struct RequestTarget
         int authorityEnd = 0;
         if (!raw.StartsWith('/'))
         {
-            // A query can contain "://" too.
+            // The target must be an absolute URI. A "://" after a question mark is part of the query, and ends no
+            // scheme.
             int schemeEnd = raw.IndexOf("://", StringComparison.Ordinal);
             if (schemeEnd <= 0 || raw.AsSpan(0, schemeEnd).Contains('?'))
             {
@@ -138,8 +143,9 @@ internal readonly struct RequestTarget
     }
 
     /// <summary>
-    /// Decodes the query. <paramref name="values"/> receives the values of <paramref name="names"/>, null if absent.
-    /// An unknown or repeated parameter is a problem. Otherwise a misspelled one would be ignored silently.
+    /// Decodes the query. <paramref name="values"/> must be filled with nulls, and receives the value of each of the
+    /// <paramref name="names"/> at the same index. A repeated parameter is an error. So is an unknown one, because
+    /// otherwise a misspelled parameter would be ignored silently.
     /// </summary>
     public bool TryGetParameters(
         ReadOnlySpan<string> names,
@@ -171,15 +177,15 @@ internal readonly struct RequestTarget
     public bool HasNoParameters([NotNullWhen(false)] out string? problem)
     {
         problem = null;
-        return Query.Length == 0 || TryGetParameters([], [], out problem);
+        return Query.Length == 0 || TryGetParameters(names: [], values: [], out problem);
     }
 
     // Decodes "name=value", and stores the value at the index of its name. Returns the error message, or null.
     private static string? ReadParameter(ReadOnlySpan<char> part, ReadOnlySpan<string> names, Span<string?> values)
     {
-        int equals = part.IndexOf('=');
-        ReadOnlySpan<char> rawName = equals < 0 ? part : part[..equals];
-        ReadOnlySpan<char> rawValue = equals < 0 ? [] : part[(equals + 1)..];
+        int equalsSign = part.IndexOf('=');
+        ReadOnlySpan<char> rawName = equalsSign < 0 ? part : part[..equalsSign];
+        ReadOnlySpan<char> rawValue = equalsSign < 0 ? [] : part[(equalsSign + 1)..];
         if (
             !PercentDecoder.TryDecode(
                 rawName,
@@ -193,8 +199,8 @@ internal readonly struct RequestTarget
             return problem;
         }
 
-        string parameter = $"the parameter {Printable(name)}";
-        if (!PercentDecoder.TryDecode(rawValue, plusIsSpace: true, parameter, out string value, out problem))
+        string parameterInErrors = $"the parameter {Printable(name)}";
+        if (!PercentDecoder.TryDecode(rawValue, plusIsSpace: true, parameterInErrors, out string value, out problem))
         {
             return problem;
         }
@@ -202,7 +208,7 @@ internal readonly struct RequestTarget
         int index = names.IndexOf(name);
         if (index < 0)
         {
-            return $"{parameter} is not known here";
+            return $"{parameterInErrors} is not known here";
         }
 
         if (values[index] is not null)

@@ -6,7 +6,10 @@ namespace Diststore.Server.Http.Routing;
 /// <summary>Adds metadata to routes, and reads it for the middleware.</summary>
 internal static class RouteMetadata
 {
-    /// <summary>Says where the keys of a request are. Without it, tokens with a prefix cannot use the route.</summary>
+    /// <summary>
+    /// Says where a request names the keys of entries. Without this call, a bearer token that is limited to a prefix of
+    /// keys cannot use the route.
+    /// </summary>
     public static T WithKeys<T>(this T route, KeySource source)
         where T : IEndpointConventionBuilder => route.WithMetadata(new KeysMetadata(source));
 
@@ -19,7 +22,8 @@ internal static class RouteMetadata
         where T : IEndpointConventionBuilder => route.WithMetadata(new IdempotencyMetadata());
 
     /// <summary>
-    /// Aborts a response if its token is revoked. Writes do not use it, because their outcome would be unknown.
+    /// Aborts a running request if its bearer token is revoked. Routes that write do not use this, because the client
+    /// of an aborted write would not know its outcome.
     /// </summary>
     public static T AbortedOnRevocation<T>(this T route)
         where T : IEndpointConventionBuilder => route.WithMetadata(new RevocationMetadata());

@@ -15,9 +15,11 @@ internal static class Errors
     public const string Malformed =
         "ERR the value does not have the format of its media type; an HTTP client has stored it, and DEL removes it";
     public const string NoScript = "NOSCRIPT No matching script. Please use EVAL.";
+    /// <summary>The cluster has no room for more data. The first words are those of Redis.</summary>
     public const string OutOfMemory =
         "OOM command not allowed when used memory > 'maxmemory': the data has reached 90 % of Data:MaxBytes";
     public const string LostPrimary = "LOADING this process reaches no primary; try again, or try another one";
+    /// <summary>This process has no memory for the command or its reply at the moment.</summary>
     public const string NoMemory = "LOADING nothing was done: Limits:MaxBytesInFlight is reached; try again";
     public const string EarlierFailed =
         "LOADING nothing was done: the cluster has failed an earlier command of this connection; try again";
@@ -34,8 +36,13 @@ internal static class Errors
     private const int MaxQuotedBytes = 128;
     private const int MaxQuotedArguments = 4;
 
+    /// <summary>
+    /// Returns the error for a command that had no effect and can be repeated. Redis uses the code LOADING while it
+    /// starts, so clients treat it as temporary.
+    /// </summary>
     public static string NothingDone(string? reason) => $"LOADING nothing was done: {reason}";
 
+    /// <summary>Returns the error for a write whose outcome is unknown.</summary>
     public static string Unknown(string? reason) => $"UNKNOWN the write may have taken effect: {reason}";
 
     /// <summary>Returns the reason in an error of <see cref="NothingDone"/> or <see cref="Unknown"/>.</summary>
@@ -78,7 +85,7 @@ internal static class Errors
         return $"ERR unknown subcommand '{Quote(arguments[1])}' or wrong number of arguments for '{command}' command";
     }
 
-    /// <summary>Returns the beginning of an argument as text.</summary>
+    /// <summary>Decodes an argument as UTF-8, cut to a length that suits an error. Adds no quotation marks.</summary>
     public static string Quote(byte[] argument) =>
         Encoding.UTF8.GetString(argument.AsSpan(0, Math.Min(argument.Length, MaxQuotedBytes)));
 }

@@ -7,10 +7,12 @@ namespace Diststore.Server.Redis.Protocol;
 /// <summary>Reads and writes numbers as Redis does.</summary>
 internal static class Numbers
 {
-    private const int MaxIntegerBytes = 20; // otherwise a value of four million zeros would be read to its end
+    // The length of the longest 64-bit integer, with its sign. Without this limit, the parser would read a value of
+    // four million zeros to its end.
+    private const int MaxIntegerBytes = 20;
     private const int MaxFloatBytes = 512;
-    private const int MaxDecimals = 17;
-    private const double MaxDecimalSum = 1e28;
+    private const int MaxFractionDigits = 17;
+    private const double MaxSumForDecimalType = 1e28;
     private const NumberStyles FloatStyles =
         NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
 
@@ -28,6 +30,7 @@ internal static class Numbers
             return true;
         }
 
+        // The parser has accepted the text. A first digit from 1 to 9 excludes a plus sign, leading zeros and -0.
         byte firstDigit = text[0] == '-' ? text[1] : text[0];
         return char.IsBetween((char)firstDigit, '1', '9');
     }
@@ -57,14 +60,14 @@ internal static class Numbers
         // Redis adds 80-bit floats and prints 17 decimals, so 0.1 + 0.2 is 0.3. The type decimal gives the same result
         // for common values. Values that are too large for it have no fraction.
         string text;
-        bool fitsDecimal = Math.Abs(leftValue) + Math.Abs(rightValue) < MaxDecimalSum;
+        bool fitsDecimal = Math.Abs(leftValue) + Math.Abs(rightValue) < MaxSumForDecimalType;
         if (
             fitsDecimal
             && TryParseDecimal(left, out decimal exactLeft)
             && TryParseDecimal(right, out decimal exactRight)
         )
         {
-            decimal rounded = Math.Round(exactLeft + exactRight, MaxDecimals);
+            decimal rounded = Math.Round(exactLeft + exactRight, MaxFractionDigits);
             text = rounded.ToString("0.#################", CultureInfo.InvariantCulture);
         }
         else

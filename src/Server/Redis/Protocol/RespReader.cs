@@ -10,7 +10,8 @@ namespace Diststore.Server.Redis.Protocol;
 /// <param name="SizeBytes">The approximate memory of the arguments.</param>
 /// <param name="Error">The error for the client, if the command could not be read.</param>
 /// <param name="ErrorCloses">
-/// True if an error closes the connection. That applies to inline commands, protocol errors and a lack of memory.
+/// True if the connection closes in case this request is refused. It is set for protocol errors and a lack of memory.
+/// It is also set for each inline command, even a valid one: any refusal of an inline command closes.
 /// </param>
 /// <param name="SkippedName">The name of a command that was skipped, in upper case, if it was read.</param>
 internal readonly record struct RespRequest(
@@ -22,15 +23,16 @@ internal readonly record struct RespRequest(
 );
 
 /// <summary>
-/// Reads commands from pieces of any size: arrays of bulk strings, and inline commands. It reads each byte once, and
-/// its memory grows with the bytes that have arrived, not with the announced ones. A command that is too large is
-/// skipped. Not thread-safe.
+/// Reads commands from pieces of input of any size. A command is an array of bulk strings ("*2", then "$3" and "GET"
+/// and so on, each on a line), or an inline command: one line of words. It reads each byte once, and its memory grows
+/// with the bytes that have arrived, not with the announced lengths. A command that is too large is skipped: it is read
+/// to its end, and returned as an error. Not thread-safe.
 /// </summary>
 /// <param name="maxValueBytes">The maximum length of a value.</param>
-/// <param name="tryHold">
-/// Reserves memory for the current command, given its total bytes. Returns false if there is none.
+/// <param name="tryReserveTotal">
+/// Reserves memory for the current command, given its total size so far. Returns false if there is none.
 /// </param>
-internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
+internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTotal)
 {
     /// <summary>
     /// The maximum length of an inline command, and of any command before the client has authenticated, in bytes.
@@ -52,8 +54,8 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
     private int _announcedArguments; // of the current command; 0 between commands
     private int _completeArguments;
     private int _argumentLength; // of the current argument
-    private long _missingBytes; // of the current argument and its line end; 0 before its header
-    private string? _error; // set while the command is skipped
+    private long _missingBytes; // still to come of the current argument and its line end; 0 before its "$" line
+    private string? _skipError; // the reason why the current command is skipped; null if it is not
     private string? _skippedName;
 
     /// <summary>True if the client has authenticated, or needs no token.</summary>
@@ -64,7 +66,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
 
     private int MaxCommandBytes => _maxArgumentBytes + ExtraCommandBytes;
 
-    private bool IsSkipping => _error is not null;
+    private bool IsSkipping => _skipError is not null;
 
     private static ReadOnlySpan<byte> Blanks => " \t\r"u8;
 
@@ -92,11 +94,13 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
         _arguments = [];
         _announcedArguments = 0;
         _completeArguments = 0;
-        _error = null;
+        _skipError = null;
         _skippedName = null;
         HeldBytes = 0;
     }
 
+    // Reads a line: the header of a command, the header of an argument, or an inline command. Like the methods that it
+    // calls, it returns a request for a complete command or a protocol error, and null if more input is needed.
     private RespRequest? ReadLine(ref ReadOnlySpan<byte> input)
     {
         int end = input.IndexOf((byte)'\n');
@@ -169,6 +173,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
             return ProtocolError("unauthenticated bulk length");
         }
 
+        // A skipped command must still be read to its end, so this does not return. It only reserves nothing more.
         if (commandBytes > MaxCommandBytes || length > _maxArgumentBytes)
         {
             Skip(
@@ -178,7 +183,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
         }
 
         int initialBytes = Math.Min(_argumentLength, InitialArgumentBytes);
-        if (TryReserve(Command.ArgumentOverheadBytes + initialBytes))
+        if (TryReserveOrSkip(Command.ArgumentOverheadBytes + initialBytes))
         {
             if (_completeArguments >= _arguments.Length)
             {
@@ -216,7 +221,8 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
 
         // A command that was skipped for lack of memory may be WATCH or MULTI. The next commands must not run without
         // it, so that error closes the connection.
-        return new RespRequest(_arguments, HeldBytes, _error, ErrorCloses: _error == Errors.NoMemory, _skippedName);
+        bool lacksMemory = _skipError == Errors.NoMemory;
+        return new RespRequest(_arguments, HeldBytes, _skipError, ErrorCloses: lacksMemory, _skippedName);
     }
 
     // A full buffer grows to at least four times its size, but never beyond the length of the argument.
@@ -227,7 +233,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
         if (needed > capacity)
         {
             int newCapacity = (int)Math.Min(_argumentLength, Math.Max(needed, 4L * capacity));
-            if (!TryReserve(newCapacity - capacity))
+            if (!TryReserveOrSkip(newCapacity - capacity))
             {
                 return;
             }
@@ -239,14 +245,14 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
     }
 
     // Reserves more memory for the current command. If there is none, the command is skipped.
-    private bool TryReserve(int bytes)
+    private bool TryReserveOrSkip(int bytes)
     {
         if (IsSkipping)
         {
             return false;
         }
 
-        if (!tryHold(HeldBytes + bytes))
+        if (!tryReserveTotal(HeldBytes + bytes))
         {
             Skip(Errors.NoMemory);
             return false;
@@ -263,7 +269,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
             return;
         }
 
-        _error = error;
+        _skipError = error;
         _skippedName = _completeArguments > 0 ? Call.Option(_arguments[0]) : null;
         _arguments = [];
         HeldBytes = 0;

@@ -8,7 +8,8 @@ namespace Diststore.Server.Redis.Protocol;
 internal sealed class RespWriter(int protocol = 2)
 {
     /// <summary>
-    /// The size of the largest buffer that is reused. Otherwise each idle connection could hold a huge buffer.
+    /// The size of the largest buffer that <see cref="Clear"/> keeps for reuse. Without this limit, each idle
+    /// connection could hold a huge buffer.
     /// </summary>
     public const int MaxKeptBytes = 16 * 1024;
 
@@ -60,6 +61,7 @@ internal sealed class RespWriter(int protocol = 2)
         _bytes.ResetWrittenCount();
     }
 
+    /// <summary>Appends bytes that are already encoded.</summary>
     public void Raw(ReadOnlySpan<byte> reply) => _bytes.Write(reply);
 
     public void Ok() => Raw("+OK\r\n"u8);
@@ -79,6 +81,7 @@ internal sealed class RespWriter(int protocol = 2)
 
     public void Integer(bool isTrue) => WriteHeader(':', isTrue ? 1 : 0);
 
+    /// <summary>Writes a bulk string: any bytes, with their length in front.</summary>
     public void Bulk(ReadOnlySpan<byte> value) => WriteWithLength('$', value);
 
     public void Bulk(string text) => Bulk(Encoding.UTF8.GetBytes(text));
@@ -129,7 +132,10 @@ internal sealed class RespWriter(int protocol = 2)
         }
     }
 
-    /// <summary>Writes a push, which is an array in RESP2. The head begins with the number of elements.</summary>
+    /// <summary>
+    /// Writes a push, which is an array in RESP2. This adds only the type marker. The head must have the number of
+    /// elements and all elements but the last, and the tail the last one. Both are already encoded.
+    /// </summary>
     public void Push(ReadOnlySpan<byte> head, ReadOnlySpan<byte> tail)
     {
         Raw(Protocol == 3 ? ">"u8 : "*"u8);

@@ -18,41 +18,47 @@ internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
 {
     public Mailbox Mailbox => mailbox;
 
-    /// <summary>The id of the subscriber that gets its invalidations instead; 0 for none.</summary>
+    /// <summary>The session id of another client that gets this one's invalidations (REDIRECT); 0 for none.</summary>
     public int Redirect { get; set; }
 
     public bool IsBroadcast => isBroadcast;
 }
 
 /// <summary>
-/// Implements CLIENT TRACKING: notifies the clients of this process when their cached keys change. While any client
-/// tracks keys, it polls the node for invalidations. If it cannot confirm that these are current, it makes the clients
-/// drop all keys. Thread-safe.
+/// Implements CLIENT TRACKING: notifies the clients of this process when keys in their near caches change. While any
+/// client tracks keys, it polls the node for invalidations. If it cannot confirm that it has all recent invalidations,
+/// it makes the clients drop all keys. A "stored" key is a client's key as the cluster has it: with the prefix of its
+/// database, and encoded if necessary. Thread-safe.
 /// </summary>
 internal sealed partial class KeyTracker(Backend backend)
 {
-    /// <summary>The channel of the invalidations that are redirected.</summary>
+    /// <summary>The channel on which a client gets the invalidations that another one redirects to it.</summary>
     public const string Channel = "__redis__:invalidate";
 
-    // The age is checked after each poll. So a client learns of a change within MaxAge plus the time of one poll.
+    // The longest time since the received invalidations were known to be complete. Beyond it, clients must drop all
+    // keys. This is checked after each poll, so a client learns of a change within MaxAge plus the time of one poll.
     private static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan PollTimeout = TimeSpan.FromMilliseconds(600);
     private static readonly TimeSpan PauseAfterChanges = TimeSpan.FromMilliseconds(2);
 
     private readonly Lock _lock = new(); // guards the next three fields
     private readonly HashSet<Tracking> _clients = [];
-    private readonly Listeners<Tracking> _keys = new(maxBytes: 64 << 20); // in their stored form
+    private readonly Listeners<Tracking> _trackedKeys = new(maxBytes: 64 << 20); // stored keys
 
-    // In the form that clients use. The limit is low, because each changed key is compared with each prefix.
-    private readonly Listeners<Tracking> _prefixes = new(maxBytes: 1 << 18);
+    // The prefixes of BCAST, as clients have sent them. Their memory limit is low, because each changed key is compared
+    // with each prefix.
+    private readonly Listeners<Tracking> _trackedPrefixes = new(maxBytes: 1 << 18);
 
     // Completes when the first poll has ended. Null while no loop polls. Written under the lock.
     private volatile Task? _firstPoll;
 
-    /// <summary>Begins to track for a connection. Returns null, or an error. An error changes nothing.</summary>
+    /// <summary>
+    /// Begins to track for a connection, and waits until the first poll has ended. Returns null, or an error. An error
+    /// changes nothing. <paramref name="redirect"/> is the new value of <see cref="Tracking.Redirect"/>.
+    /// </summary>
     public async Task<string?> AddAsync(Tracking tracking, string[] prefixes, int redirect)
     {
-        Task started;
+        Task firstPollEnded;
         lock (_lock)
         {
             if (!TryAddPrefixes(tracking, prefixes))
@@ -63,10 +69,10 @@ internal sealed partial class KeyTracker(Backend backend)
             tracking.Redirect = redirect;
             _clients.Add(tracking);
             _firstPoll ??= StartPolling();
-            started = _firstPoll;
+            firstPollEnded = _firstPoll;
         }
 
-        await started;
+        await firstPollEnded;
         return null;
     }
 
@@ -75,14 +81,14 @@ internal sealed partial class KeyTracker(Backend backend)
         lock (_lock)
         {
             _clients.Remove(tracking);
-            _keys.RemoveAll(tracking);
-            _prefixes.RemoveAll(tracking);
+            _trackedKeys.RemoveAll(tracking);
+            _trackedPrefixes.RemoveAll(tracking);
         }
     }
 
     /// <summary>
-    /// Tracks keys for a client. Call it before reading them, and use a strong read. At the memory limit, the clients
-    /// with the most keys must drop all their keys.
+    /// Tracks stored keys for a client. Call it before reading them, and use a strong read. If the memory for tracked
+    /// keys is full, the clients with the most keys must drop all their keys.
     /// </summary>
     public void Track(Tracking tracking, IEnumerable<string> keys)
     {
@@ -95,23 +101,24 @@ internal sealed partial class KeyTracker(Backend backend)
         {
             foreach (string key in keys)
             {
-                while (!_keys.TryAdd(tracking, key))
+                while (!_trackedKeys.TryAdd(tracking, key))
                 {
-                    InvalidateAll(_keys.Largest);
+                    InvalidateAllKeysOf(_trackedKeys.Largest);
                 }
             }
         }
     }
 
     /// <summary>
-    /// Invalidates keys that a client of this process has written, so that the client does not use its cached value
-    /// until the next poll.
+    /// Invalidates the keys that a client of this process has written, at once. Otherwise the client could use its old
+    /// cached values until the next poll reports the write.
     /// </summary>
     public void OnWritten(Command command)
     {
+        // If no loop polls, no client tracks keys.
         if (_firstPoll is not null)
         {
-            Invalidate(command.AllKeys);
+            NotifyKeyTrackers(command.AllKeys);
         }
     }
 
@@ -125,12 +132,12 @@ internal sealed partial class KeyTracker(Backend backend)
     // Adds all prefixes, or none. Called under the lock.
     private bool TryAddPrefixes(Tracking tracking, string[] prefixes)
     {
-        string[] newPrefixes = [.. prefixes.Except(_prefixes.NamesOf(tracking))];
+        string[] newPrefixes = [.. prefixes.Except(_trackedPrefixes.NamesOf(tracking))];
         foreach (string prefix in newPrefixes)
         {
-            if (!_prefixes.TryAdd(tracking, prefix))
+            if (!_trackedPrefixes.TryAdd(tracking, prefix))
             {
-                Array.ForEach(newPrefixes, added => _prefixes.Remove(tracking, added));
+                Array.ForEach(newPrefixes, added => _trackedPrefixes.Remove(tracking, added));
                 return false;
             }
         }
@@ -140,13 +147,15 @@ internal sealed partial class KeyTracker(Backend backend)
 
     private Task StartPolling()
     {
-        var started = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        Backend.RunInBackground(() => PollAsync(started));
-        return started.Task;
+        var firstPollEnded = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Backend.RunInBackground(() => PollAsync(firstPollEnded));
+        return firstPollEnded.Task;
     }
 
-    private async Task PollAsync(TaskCompletionSource started)
+    private async Task PollAsync(TaskCompletionSource firstPollEnded)
     {
+        // Both times are fractions of MaxAge. So the age of the node's data and its wait for a change together stay
+        // well below the age at which clients must drop all keys.
         var request = new GatewayInvalidationRequest(
             History: default,
             Since: null,
@@ -157,7 +166,7 @@ internal sealed partial class KeyTracker(Backend backend)
         FreshnessTimestamp currentAsOf = FreshnessTimestamp.Never;
         while (!TryStopPolling())
         {
-            FreshnessTimestamp sent = FreshnessTimestamp.Now(backend.Time);
+            FreshnessTimestamp sentAt = FreshnessTimestamp.Now(backend.Time);
             GatewayInvalidationReply? reply = await TryPollAsync(request);
             if (reply?.Page is { } page)
             {
@@ -169,24 +178,25 @@ internal sealed partial class KeyTracker(Backend backend)
                 };
                 if (page.IsComplete)
                 {
-                    currentAsOf = sent.Minus(page.Age, backend.Time);
+                    currentAsOf = sentAt.Minus(page.Age, backend.Time);
                 }
 
                 string[] keys = [.. page.Changes.Select(static change => change.Key).Distinct()];
-                Invalidate(keys);
-                Broadcast(keys);
+                NotifyKeyTrackers(keys);
+                NotifyPrefixTrackers(keys);
             }
 
             bool isStale = currentAsOf.Age(backend.Time) > MaxAge;
             bool mayHaveMissedChanges = isStale || reply?.Page.RequiresReset == true;
 
-            // Clients wait for the first poll before they read, so they have nothing to drop after it.
-            bool isFirstPoll = started.TrySetResult();
+            // Clients wait for the first poll before they read, so they have nothing to drop after it. TrySetResult
+            // releases them, and returns true only the first time.
+            bool isFirstPoll = firstPollEnded.TrySetResult();
             if (mayHaveMissedChanges && !isFirstPoll)
             {
                 lock (_lock)
                 {
-                    InvalidateAll([.. _keys.All.Union(_prefixes.All)]);
+                    InvalidateAllKeysOf([.. _trackedKeys.All.Union(_trackedPrefixes.All)]);
                 }
             }
 
@@ -198,10 +208,10 @@ internal sealed partial class KeyTracker(Backend backend)
             }
         }
 
-        started.TrySetResult();
+        firstPollEnded.TrySetResult();
     }
 
-    // Returns true if no client tracks keys. The next client then starts a new loop.
+    // Marks the loop as ended, and returns true, if no client tracks keys. The next client then starts a new loop.
     private bool TryStopPolling()
     {
         lock (_lock)
@@ -229,21 +239,22 @@ internal sealed partial class KeyTracker(Backend backend)
         }
     }
 
-    private void Invalidate(IEnumerable<string> keys)
+    // Notifies the clients that have read these keys. Each key is then no longer tracked, until it is read again.
+    private void NotifyKeyTrackers(IEnumerable<string> storedKeys)
     {
         lock (_lock)
         {
-            foreach (string stored in keys)
+            foreach (string stored in storedKeys)
             {
-                if (_keys.Of(stored).Count == 0)
+                if (_trackedKeys.Of(stored).Count == 0)
                 {
                     continue;
                 }
 
-                Tracking[] readers = [.. _keys.Of(stored)];
+                Tracking[] readers = [.. _trackedKeys.Of(stored)];
                 foreach (Tracking reader in readers)
                 {
-                    _keys.Remove(reader, stored);
+                    _trackedKeys.Remove(reader, stored);
                 }
 
                 Send(readers, [ClientKeyOf(stored)!]);
@@ -252,20 +263,21 @@ internal sealed partial class KeyTracker(Backend backend)
     }
 
     // Notifies the clients that track prefixes.
-    private void Broadcast(string[] storedKeys)
+    private void NotifyPrefixTrackers(string[] storedKeys)
     {
         lock (_lock)
         {
-            if (_prefixes.All.Count == 0)
+            if (_trackedPrefixes.All.Count == 0)
             {
                 return;
             }
 
-            ChangedName[] changed = Array.ConvertAll(storedKeys, static key => new ChangedName(key, ClientKeyOf(key)));
-            foreach (string prefix in _prefixes.Names)
+            ChangedKey[] changed = Array.ConvertAll(storedKeys, static key => new ChangedKey(key, ClientKeyOf(key)));
+            foreach (string prefix in _trackedPrefixes.Names)
             {
-                // Clients share one push if their tokens allow the same keys.
-                IEnumerable<IGrouping<string, Tracking>> byTokenPrefix = _prefixes
+                // An access token can limit its client to the keys with a prefix. Clients whose tokens have the same
+                // prefix may see the same keys, so they share one push.
+                IEnumerable<IGrouping<string, Tracking>> byTokenPrefix = _trackedPrefixes
                     .Of(prefix)
                     .GroupBy(static client => client.Mailbox.Client.Prefix);
                 foreach (IGrouping<string, Tracking> clients in byTokenPrefix)
@@ -280,7 +292,7 @@ internal sealed partial class KeyTracker(Backend backend)
         }
     }
 
-    private static string[] SelectKeys(ChangedName[] changed, string trackedPrefix, string tokenPrefix)
+    private static string[] SelectKeys(ChangedKey[] changed, string trackedPrefix, string tokenPrefix)
     {
         var keys = new List<string>();
         foreach ((string storedKey, string? clientKey) in changed)
@@ -299,11 +311,11 @@ internal sealed partial class KeyTracker(Backend backend)
     }
 
     // Makes the clients drop all their keys. Called under the lock.
-    private void InvalidateAll(Tracking[] clients)
+    private void InvalidateAllKeysOf(Tracking[] clients)
     {
         foreach (Tracking client in clients)
         {
-            _keys.RemoveAll(client);
+            _trackedKeys.RemoveAll(client);
             Send([client], keys: null);
         }
     }
@@ -317,6 +329,7 @@ internal sealed partial class KeyTracker(Backend backend)
         {
             if (client.Redirect == 0)
             {
+                // A direct invalidation is a push of RESP3. A redirected one is a published message, as in RESP2.
                 direct ??= backend.Pushes.Create(EncodeKeys(keys, protocol: 3), isTailCounted: false, "invalidate");
                 client.Mailbox.TryAdd(direct);
                 continue;
@@ -330,6 +343,7 @@ internal sealed partial class KeyTracker(Backend backend)
             );
             if (!backend.Messages.TrySend(Channel, client.Redirect, redirected))
             {
+                // The target of the redirect has gone. The client would miss invalidations, so it is disconnected.
                 client.Mailbox.Close();
             }
         }
@@ -357,5 +371,5 @@ internal sealed partial class KeyTracker(Backend backend)
     [LoggerMessage(1202, LogLevel.Debug, "A poll for the keys that clients track has failed: {Reason}")]
     private static partial void LogPollFailed(ILogger logger, string reason);
 
-    private readonly record struct ChangedName(string StoredKey, string? ClientKey);
+    private readonly record struct ChangedKey(string StoredKey, string? ClientKey);
 }

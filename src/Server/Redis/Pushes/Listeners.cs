@@ -5,28 +5,33 @@ namespace Diststore.Server.Redis.Pushes;
 internal sealed class Listeners<T>(int maxBytes)
     where T : class
 {
-    private const int OverheadBytes = 256;
+    private const int PairOverheadBytes = 256; // for one pair of a listener and a name, in both dictionaries
 
     private readonly Dictionary<string, HashSet<T>> _byName = new(StringComparer.Ordinal);
     private readonly Dictionary<T, HashSet<string>> _byListener = [];
-    private long _bytes;
+    private long _totalBytes; // the approximate memory of all pairs
 
     /// <summary>The names that have a listener.</summary>
     public IReadOnlyCollection<string> Names => _byName.Keys;
 
-    /// <summary>The listeners that have a name.</summary>
+    /// <summary>The listeners that want at least one name.</summary>
     public IReadOnlyCollection<T> All => _byListener.Keys;
 
-    /// <summary>The listeners whose names take at least the average memory of a listener.</summary>
-    public T[] Largest => [.. All.Where(listener => BytesOf(listener) * All.Count >= _bytes)];
+    /// <summary>
+    /// The listeners that take at least the average memory: the total, divided by the number of listeners.
+    /// </summary>
+    public T[] Largest => [.. All.Where(listener => MemoryOfListener(listener) * All.Count >= _totalBytes)];
 
+    /// <summary>Returns the listeners that want a name.</summary>
     public IReadOnlyCollection<T> Of(string name) =>
         _byName.TryGetValue(name, out HashSet<T>? listeners) ? listeners : Array.Empty<T>();
 
     public IReadOnlyCollection<string> NamesOf(T listener) =>
         _byListener.TryGetValue(listener, out HashSet<string>? names) ? names : Array.Empty<string>();
 
-    /// <summary>Adds a name for a listener, if it is new. Returns false at the limit.</summary>
+    /// <summary>
+    /// Adds a name for a listener. Returns true also if the listener already has it, and false at the memory limit.
+    /// </summary>
     public bool TryAdd(T listener, string name)
     {
         if (_byName.TryGetValue(name, out HashSet<T>? listeners) && listeners.Contains(listener))
@@ -34,23 +39,23 @@ internal sealed class Listeners<T>(int maxBytes)
             return true;
         }
 
-        if (_bytes + SizeOf(name) > maxBytes)
+        if (_totalBytes + MemoryOfPair(name) > maxBytes)
         {
             return false;
         }
 
-        _bytes += SizeOf(name);
-        Add(_byName, name, listener);
-        Add(_byListener, listener, name);
+        _totalBytes += MemoryOfPair(name);
+        AddToSet(_byName, name, listener);
+        AddToSet(_byListener, listener, name);
         return true;
     }
 
     public void Remove(T listener, string name)
     {
-        if (Remove(_byName, name, listener))
+        if (RemoveFromSet(_byName, name, listener))
         {
-            Remove(_byListener, listener, name);
-            _bytes -= SizeOf(name);
+            RemoveFromSet(_byListener, listener, name);
+            _totalBytes -= MemoryOfPair(name);
         }
     }
 
@@ -63,11 +68,11 @@ internal sealed class Listeners<T>(int maxBytes)
         }
     }
 
-    private long BytesOf(T listener) => NamesOf(listener).Sum(static name => (long)SizeOf(name));
+    private long MemoryOfListener(T listener) => NamesOf(listener).Sum(static name => (long)MemoryOfPair(name));
 
-    private static int SizeOf(string name) => OverheadBytes + (2 * name.Length);
+    private static int MemoryOfPair(string name) => PairOverheadBytes + (sizeof(char) * name.Length);
 
-    private static void Add<TKey, TValue>(Dictionary<TKey, HashSet<TValue>> sets, TKey key, TValue value)
+    private static void AddToSet<TKey, TValue>(Dictionary<TKey, HashSet<TValue>> sets, TKey key, TValue value)
         where TKey : notnull
     {
         if (!sets.TryGetValue(key, out HashSet<TValue>? set))
@@ -79,7 +84,7 @@ internal sealed class Listeners<T>(int maxBytes)
         set.Add(value);
     }
 
-    private static bool Remove<TKey, TValue>(Dictionary<TKey, HashSet<TValue>> sets, TKey key, TValue value)
+    private static bool RemoveFromSet<TKey, TValue>(Dictionary<TKey, HashSet<TValue>> sets, TKey key, TValue value)
         where TKey : notnull
     {
         if (!sets.TryGetValue(key, out HashSet<TValue>? set) || !set.Remove(value))

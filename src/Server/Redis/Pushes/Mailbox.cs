@@ -4,9 +4,15 @@ using Diststore.Server.Redis.Sessions;
 namespace Diststore.Server.Redis.Pushes;
 
 /// <summary>A message or an invalidation, encoded once for all its receivers.</summary>
-/// <param name="Head">The number of elements, followed by all elements but the last.</param>
-/// <param name="Tail">The last element.</param>
-/// <param name="Position">The total bytes of all pushes that this process has created, including this one.</param>
+/// <param name="Head">
+/// The number of elements, followed by all elements but the last. It lacks the leading type marker, which depends on
+/// the receiver's protocol.
+/// </param>
+/// <param name="Tail">The last element: the payload or the keys. Several pushes can share it.</param>
+/// <param name="Position">
+/// The total size of all pushes that this process has created, including this one, in bytes. The difference to the
+/// position of the newest push tells how far a client lags behind.
+/// </param>
 internal sealed record Push(byte[] Head, byte[] Tail, long Position);
 
 /// <summary>The pushes that wait for one connection. Thread-safe.</summary>
@@ -14,10 +20,10 @@ internal sealed record Push(byte[] Head, byte[] Tail, long Position);
 /// <param name="client">The connection.</param>
 internal sealed class Mailbox(int id, IClient client)
 {
-    private const int MaxKeptPushes = 256;
+    private const int MaxIdleCapacity = 256; // an empty queue shrinks to this many slots
 
     private readonly Queue<Push> _pushes = new(); // its lock also guards the fields below
-    private TaskCompletionSource? _arrived;
+    private TaskCompletionSource? _arrived; // completed by the next push; null while no caller waits
     private bool _isClosed;
 
     public int Id => id;
@@ -88,9 +94,9 @@ internal sealed class Mailbox(int id, IClient client)
                 }
             }
 
-            if (_pushes.Count == 0 && _pushes.Capacity > MaxKeptPushes)
+            if (_pushes.Count == 0 && _pushes.Capacity > MaxIdleCapacity)
             {
-                _pushes.TrimExcess(MaxKeptPushes);
+                _pushes.TrimExcess(MaxIdleCapacity);
             }
         }
 

@@ -31,32 +31,39 @@ internal readonly record struct Unsubscribed(string? Name, int Remaining);
     "CA1001",
     Justification = "A semaphore without a wait handle has nothing to dispose of."
 )]
-internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Guid id)
+internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Guid publisherId)
 {
     /// <summary>The maximum length of a channel, in bytes.</summary>
     public const int MaxChannelBytes = 1024;
 
     private const string NoPrimary = "no primary answered in time";
 
-    // With up to this many patterns, no subscriber is disconnected for slow matching.
+    // With up to this many patterns in the process, no subscriber is disconnected for slow matching.
     private const int MaxHarmlessPatterns = 32;
 
+    // The time that matching the messages of one poll against the patterns may take. See LimitMatchingTime.
     private static readonly TimeSpan MaxMatchingTime = TimeSpan.FromMilliseconds(100);
 
     // The time for which a link stays open without subscribers. It must outlast the SUBSCRIBE that has opened it.
-    private static readonly TimeSpan Linger = Backend.MaxWait + TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan UnusedLinkLifetime = Backend.MaxWait + TimeSpan.FromSeconds(1);
 
     private static readonly MessageReply TimedOut = new(MessageOutcome.Unknown);
 
-    private readonly SemaphoreSlim _counting = new(1);
+    private readonly SemaphoreSlim _countingLock = new(1); // admits one call of CountAsync at a time
     private readonly Lock _lock = new(); // guards the next four fields
     private readonly Listeners<Mailbox> _channels = new(maxBytes: 64 << 20);
     private readonly Listeners<Mailbox> _patterns = new(maxBytes: 1 << 20); // few, because each message tries them all
     private Task<bool>? _link; // completes with true when the link is open; null without a link
     private long _lastSubscribeAt; // the timestamp of the last attempt to subscribe
-    private long _matchingSince; // timestamp; used only by RunLinkAsync
-    private long _unknownOutcomes; // sent as MessageRequest.Number; interlocked
-    private long _settledOutcomes; // the highest number that a primary has confirmed; interlocked
+    private long _matchingSince; // the timestamp from which MaxMatchingTime counts; used only by the link's loop
+
+    // The number of requests to publish whose outcome was unknown. Each request carries it as MessageRequest.Number.
+    // The primary refuses a lower number than it has seen, so a late request cannot follow newer ones. Interlocked.
+    private long _unknownOutcomes;
+
+    // The value of _unknownOutcomes in the last empty request that a primary has accepted. If both are equal, all
+    // unknown outcomes are "settled", and messages are sent again. Interlocked.
+    private long _settledOutcomes;
 
     /// <summary>
     /// Returns the number of subscribers of each channel, or the error. Only one call runs at a time, so that clients
@@ -65,7 +72,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     public async Task<PublishOutcome> CountAsync(byte[][] channels)
     {
         long began = backend.Time.GetTimestamp();
-        if (!await _counting.WaitAsync(Backend.MaxWait / 2))
+        if (!await _countingLock.WaitAsync(Backend.MaxWait / 2))
         {
             return PublishOutcome.Failed(Errors.NothingDone("too many clients count subscribers"));
         }
@@ -78,29 +85,32 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         }
         finally
         {
-            _counting.Release();
+            _countingLock.Release();
         }
     }
 
     /// <summary>
-    /// Publishes the messages of a command that began at a timestamp. Returns the receivers of each, or the error.
+    /// Publishes the messages of a command. <paramref name="began"/> is the timestamp of the command's start, from
+    /// which its time limit counts. Returns the number of receivers of each message, or the error.
     /// </summary>
     public async Task<PublishOutcome> PublishAsync(Message[] messages, long began)
     {
+        // Attempts begin only in the first half of MaxWait, so that the last one still has time for its reply.
         while (backend.Time.GetElapsedTime(began) < Backend.MaxWait / 2)
         {
             // After an unknown outcome, empty requests are sent until a primary answers one. Otherwise every message
             // until the failover would have an unknown outcome too.
-            long number = Interlocked.Read(ref _unknownOutcomes);
-            bool isSettled = number <= Interlocked.Read(ref _settledOutcomes);
-            var request = new MessageRequest(MessageRequestKind.Publish, id, number, isSettled ? messages : []);
+            long unknownCount = Interlocked.Read(ref _unknownOutcomes);
+            bool isSettled = unknownCount <= Interlocked.Read(ref _settledOutcomes);
+            Message[] toSend = isSettled ? messages : [];
+            var request = new MessageRequest(MessageRequestKind.Publish, publisherId, unknownCount, toSend);
             MessageReply reply = await ExchangeAsync(request, began);
             switch (reply.Outcome)
             {
                 case MessageOutcome.Done when isSettled:
                     return new PublishOutcome(reply.Receivers, Error: null);
-                case MessageOutcome.Done:
-                    Interlocked.Exchange(ref _settledOutcomes, number);
+                case MessageOutcome.Done: // the request was empty, so the next round sends the messages
+                    Interlocked.Exchange(ref _settledOutcomes, unknownCount);
                     break;
                 case MessageOutcome.Unknown when isSettled:
                     Interlocked.Increment(ref _unknownOutcomes);
@@ -115,8 +125,8 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     }
 
     /// <summary>
-    /// Adds channels or patterns, and reports each with the new number of subscriptions. Waits up to
-    /// <see cref="Backend.MaxWait"/> for a primary. Returns the error, or null.
+    /// Adds channels or patterns. Calls <paramref name="confirm"/> with each one and the client's new number of
+    /// subscriptions. Waits up to <see cref="Backend.MaxWait"/> for a primary. Returns the error, or null.
     /// </summary>
     public async Task<string?> SubscribeAsync(
         Mailbox mailbox,
@@ -139,6 +149,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
             bool isOpen = await backend.WithinAsync(new ValueTask<bool>(link), began, late: false);
             lock (_lock)
             {
+                // The link may have ended during the wait. Subscribers of an ended link would get no messages.
                 if (isOpen && link == _link)
                 {
                     return Subscribe(mailbox, names, arePatterns, confirm);
@@ -200,7 +211,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     /// </summary>
     public bool TrySend(string channel, int sessionId, Push push)
     {
-        // The lock keeps the session from unsubscribing between the two steps.
+        // The lock keeps the session from unsubscribing after it was found and before the push is added.
         lock (_lock)
         {
             Mailbox? mailbox = FindSubscriber(channel, sessionId);
@@ -239,6 +250,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         return opened.Task;
     }
 
+    // Opens a link at the primary, and polls it for messages until it is lost or no longer used.
     private async Task RunLinkAsync(TaskCompletionSource<bool> opened)
     {
         string reason = NoPrimary;
@@ -253,11 +265,14 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
                 if (reply.Messages is { } messages)
                 {
                     int[] receivers = Array.ConvertAll(messages, Deliver);
+                    // The next poll confirms this reply by its number, and reports how many receivers each message had.
                     poll = poll with { Number = poll.Number + 1, Receivers = receivers };
                 }
 
                 bool isStopping = backend.Stopping.IsCancellationRequested;
-                if (TryEndLink(opened.Task, onlyIfUnused: !isStopping, "this process stops"))
+                // Ends the link if the process stops, or if the link is unused. An unused link has no subscribers to
+                // disconnect, so the reason is not logged for it.
+                if (TryEndLink(opened.Task, onlyIfUnused: !isStopping, reason: "this process stops"))
                 {
                     await ExchangeAsync(poll with { Kind = MessageRequestKind.Leave });
                     return;
@@ -323,7 +338,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     private bool IsLinkInUse()
     {
         bool hasSubscribers = _channels.All.Count + _patterns.All.Count > 0;
-        return hasSubscribers || backend.Time.GetElapsedTime(_lastSubscribeAt) < Linger;
+        return hasSubscribers || backend.Time.GetElapsedTime(_lastSubscribeAt) < UnusedLinkLifetime;
     }
 
     // If matching takes too long, disconnects the subscribers with the most patterns. Otherwise the primary would end
@@ -347,7 +362,8 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         _matchingSince = backend.Time.GetTimestamp();
     }
 
-    // Returns the number of receivers.
+    // Adds a message to the mailboxes of its subscribers, and returns their number. A message without a payload comes
+    // from CountAsync of some process: it only counts the subscribers of the channel.
     private int Deliver(Message message)
     {
         string channel = Encoding.Latin1.GetString(message.Channel);
@@ -381,9 +397,9 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
 
         void SendTo(IReadOnlyCollection<Mailbox> mailboxes, params ReadOnlySpan<string> words)
         {
-            bool isPayloadCounted = encodedPayload is not null;
+            bool isPayloadCounted = encodedPayload is not null; // only the first push counts the payload's memory
             encodedPayload ??= RespWriter.Encode(writer => writer.Bulk(message.Payload));
-            Push push = backend.Pushes.Create(encodedPayload, isPayloadCounted, words);
+            Push push = backend.Pushes.Create(encodedPayload, isTailCounted: isPayloadCounted, words);
             foreach (Mailbox mailbox in mailboxes)
             {
                 if (mailbox.TryAdd(push))

@@ -17,11 +17,11 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     // The limit for the channels of PUBSUB NUMSUB, and for the prefixes of CLIENT TRACKING.
     private const int MaxNames = 64;
 
-    private int _subscriptions;
+    private int _subscriptionCount;
 
     public Mailbox Mailbox => mailbox;
 
-    public bool IsSubscribed => _subscriptions > 0;
+    public bool IsSubscribed => _subscriptionCount > 0;
 
     /// <summary>Null while CLIENT TRACKING is off.</summary>
     public Tracking? Tracking { get; private set; }
@@ -37,7 +37,10 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         return info.Kind == CommandKind.Listen;
     }
 
-    /// <summary>Returns the error if a client may not use a channel or a pattern, or null.</summary>
+    /// <summary>
+    /// Returns the error if a client may not use a channel or a pattern, or null. If its access token has a prefix for
+    /// keys, its channels must begin with that prefix too.
+    /// </summary>
     public static string? CheckChannel(IClient client, byte[] name, bool isPattern)
     {
         ReadOnlySpan<byte> literalStart = isPattern ? Glob.PrefixOf(name) : name;
@@ -63,15 +66,16 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     public async Task<string?> ExecuteAsync(string name, byte[][] arguments)
     {
         string subcommand = arguments.Length > 1 ? Call.Option(arguments[1]) : "";
+        // The arguments begin with the name of the command. So the operands of a subcommand begin at index 2.
         switch (name, subcommand)
         {
             case ("subscribe" or "psubscribe", _):
                 string? error = await SubscribeAsync(name, arguments[1..]);
-                ReserveConfirmations();
+                ReserveConfirmationsOrClose();
                 return error;
             case ("unsubscribe" or "punsubscribe", _):
                 Unsubscribe(name, arguments[1..]);
-                ReserveConfirmations();
+                ReserveConfirmationsOrClose();
                 return null;
             case ("pubsub", "NUMSUB") when arguments.Length <= 2 + MaxNames:
                 return await CountSubscribersAsync(arguments[2..]);
@@ -86,7 +90,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
             case ("client", "CACHING") when arguments.Length == 3:
                 return AcceptCaching();
             case ("client", "GETREDIR") when arguments.Length == 2:
-                replies.Integer(Tracking?.Redirect ?? -1);
+                replies.Integer(Tracking?.Redirect ?? -1); // as in Redis, -1 means that tracking is off
                 return null;
             default:
                 return Errors.UnknownSubcommand(arguments);
@@ -98,7 +102,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     {
         backend.Messages.Unsubscribe(mailbox, names: [], arePatterns: false);
         backend.Messages.Unsubscribe(mailbox, names: [], arePatterns: true);
-        _subscriptions = 0;
+        _subscriptionCount = 0;
         StopTracking();
     }
 
@@ -118,7 +122,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         string[] names = [.. channels.Select(Encoding.Latin1.GetString)];
         return backend.Messages.SubscribeAsync(mailbox, names, arePatterns, ConfirmOne);
 
-        void ConfirmOne(string name, int count) => Confirm(command, name, count);
+        void ConfirmOne(string name, int count) => WriteConfirmation(command, name, count);
     }
 
     private void Unsubscribe(string command, byte[][] channels)
@@ -131,7 +135,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         mailbox.MoveTo(replies, maxBytes: int.MaxValue);
         foreach (Unsubscribed subscription in removed)
         {
-            Confirm(command, subscription.Name, subscription.Remaining);
+            WriteConfirmation(command, subscription.Name, subscription.Remaining);
         }
     }
 
@@ -153,18 +157,21 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         return null;
     }
 
-    private void Confirm(string command, string? name, int count)
+    // Confirms one subscription or its end, and remembers how many subscriptions the client has after it.
+    private void WriteConfirmation(string command, string? channelOrPattern, int subscriptionCount)
     {
-        _subscriptions = count;
-        replies.Push(head: "3\r\n"u8, tail: []); // its three elements follow
+        _subscriptionCount = subscriptionCount;
+
+        // Writes only the header of a push: its type marker and the number of elements. The three elements follow.
+        replies.Push(head: "3\r\n"u8, tail: []);
         replies.Bulk(command);
-        replies.Item(name);
-        replies.Integer(count);
+        replies.Item(channelOrPattern);
+        replies.Integer(subscriptionCount);
     }
 
     // Confirmations count against the memory limit, like other pushes. Otherwise each client that does not read could
     // keep megabytes beyond the limit.
-    private void ReserveConfirmations()
+    private void ReserveConfirmationsOrClose()
     {
         if (!mailbox.Client.TryHoldReplies(replies.Length))
         {
@@ -185,7 +192,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
             return outcome.Error;
         }
 
-        replies.Array(2 * channels.Length);
+        replies.Array(2 * channels.Length); // each channel is followed by its number of subscribers
         foreach ((byte[] channel, int count) in channels.Zip(outcome.Receivers))
         {
             replies.Bulk(channel);
@@ -203,6 +210,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         }
 
         var matching = new List<byte[]>();
+        // Matching can be slow, so other connections run between the chunks.
         foreach (string[] chunk in backend.Messages.Names(arePatterns: false).Chunk(Pipeline.MaxCommandsAtOnce))
         {
             await mailbox.Client.YieldAsync();
@@ -227,8 +235,8 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         return null;
     }
 
-    // CLIENT CACHING has no effect, because all reads are tracked. The client only gets more invalidations than it
-    // needs.
+    // In Redis, CLIENT CACHING selects whether the next read is tracked. Here it has no effect, because all reads are
+    // tracked. The client only gets more invalidations than it needs.
     private string? AcceptCaching()
     {
         if (Tracking is null)
@@ -288,6 +296,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         long redirect = 0;
         bool isBroadcast = false;
         List<string> prefixes = [];
+        // The options begin after the three arguments CLIENT, TRACKING, and ON or OFF.
         for (int i = 3; i < arguments.Length; i++)
         {
             bool hasValue = i + 1 < arguments.Length;
@@ -350,7 +359,8 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         return null;
     }
 
-    // The tokens of both clients must have the same prefix. Otherwise the target would see keys that it may not read.
+    // The access tokens of both clients must allow the same prefix of keys. Otherwise the target of the redirect would
+    // see keys that it may not read.
     private bool CanRedirectTo(long sessionId)
     {
         Mailbox? target = backend.Messages.FindSubscriber(KeyTracker.Channel, int.CreateSaturating(sessionId));

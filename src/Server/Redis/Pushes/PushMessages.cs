@@ -10,16 +10,19 @@ namespace Diststore.Server.Redis.Pushes;
 internal sealed class PushMessages
 {
     /// <summary>
-    /// The maximum bytes of pushes that the process may create while an older push waits in a mailbox.
+    /// The limit for the lag of a client: the total size of the pushes that the process has created, for any client,
+    /// since the oldest push in that client's mailbox.
     /// </summary>
     public const int MaxLagBytes = 16 << 20;
 
     // Counted for each push, so that MaxLagBytes also limits the number of pushes in a mailbox.
     private const int OverheadBytes = 256;
+
+    // The mailboxes are checked for their lag each time that _position passes a multiple of this size.
     private const int CheckEveryBytes = 1 << 20;
 
     private readonly HashSet<Mailbox> _mailboxes = []; // guarded by a lock on itself
-    private long _position; // the total bytes of all pushes; interlocked
+    private long _position; // the total size of all pushes ever created, in bytes; interlocked
 
     public void Add(Mailbox mailbox)
     {
@@ -38,13 +41,16 @@ internal sealed class PushMessages
     }
 
     /// <summary>Creates a push.</summary>
-    /// <param name="tail">Its last element.</param>
+    /// <param name="tail">Its last element, already encoded in RESP.</param>
     /// <param name="isTailCounted">True if an earlier push shares the tail, so its memory is already counted.</param>
-    /// <param name="words">The elements in front of the tail.</param>
+    /// <param name="words">The elements in front of the tail, such as "message" and the channel.</param>
     public Push Create(byte[] tail, bool isTailCounted, params ReadOnlySpan<string> words)
     {
+        // The head begins with the number of elements, without a type marker in front. The marker differs between RESP2
+        // and RESP3, so RespWriter.Push adds it for each receiver.
+        int elementCount = words.Length + 1; // the words and the tail
         var head = new RespWriter();
-        head.Raw(Encoding.ASCII.GetBytes($"{words.Length + 1}\r\n"));
+        head.Raw(Encoding.ASCII.GetBytes($"{elementCount}\r\n"));
         foreach (string word in words)
         {
             head.Item(word);

@@ -10,7 +10,9 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// Calls the cluster for all sessions of a process. No call takes longer than <see cref="MaxWait"/>. Thread-safe.
+/// Calls the cluster for all sessions of a process. No call takes longer than <see cref="MaxWait"/>. A token here is
+/// always an idempotency token. A run is "unsettled" if its outcome is unknown and it may still take effect. To settle
+/// it means to make sure that it cannot take effect later. Thread-safe.
 /// </summary>
 /// <param name="store">The node or the gateway. For messages it must also be an <see cref="IMessageBus"/>.</param>
 /// <param name="time">The clock.</param>
@@ -19,7 +21,8 @@ namespace Diststore.Server.Redis.Sessions;
 internal sealed class Backend(IDiststore store, TimeProvider time, Random random, ILogger logger)
 {
     /// <summary>
-    /// The longest wait for a reply. After some 5 s, clients repeat a command themselves, and it could be done twice.
+    /// The longest wait for a reply. It must stay well below 5 s. After about that time, client libraries repeat a
+    /// command themselves, and it could be done twice.
     /// </summary>
     public static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(3);
 
@@ -32,16 +35,19 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <summary>The pause before an attempt is repeated.</summary>
     public static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
 
-    private const int HashBytes = 32; // SHA-256
-    private const string TooSlow = "no primary answered in time";
+    private const int HashBytes = 32; // the size of a SHA-256: of an idempotency key's hash, and of a fingerprint
+    private const string NoAnswer = "no primary answered in time";
 
     // No attempt begins after this time. It is below MaxWait, so a run that was never sent fails with "nothing was
     // done" and not with an unknown outcome.
     private static readonly TimeSpan AttemptDeadline = MaxWait - TimeSpan.FromMilliseconds(250);
 
-    private static readonly ReadResult TimedOutRead = new(ReadOutcome.Unavailable, Entry: null, Node: "", TooSlow);
+    private static readonly ReadResult TimedOutRead = new(ReadOutcome.Unavailable, Entry: null, Node: "", NoAnswer);
+
+    // A fingerprint detects an idempotency key that is reused for another request. Runs have random keys and need none.
     private static readonly byte[] NoFingerprint = new byte[HashBytes];
 
+    // A committed position from the replies to recent writes. Each new idempotency token carries it.
     private readonly RecentPosition _recentPosition = new(time);
     private int _lastSessionId; // interlocked
 
@@ -51,10 +57,13 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <summary>True if clients may delete all keys of database 0.</summary>
     public bool AllowsFlush { get; init; }
 
-    /// <summary>Ends the work in the background.</summary>
+    /// <summary>Cancelled when the host stops. It ends the work in the background.</summary>
     public CancellationToken Stopping { get; init; }
 
-    /// <summary>Limits the flushes in progress. A further one is refused.</summary>
+    /// <summary>
+    /// Limits the FLUSHDB, FLUSHALL and SCRIPT FLUSH commands in progress to the number of databases. A further one is
+    /// refused.
+    /// </summary>
     public SemaphoreSlim Flushes { get; } = new(Databases.Count);
 
     public ScriptStore Scripts => field ??= new ScriptStore(this);
@@ -92,7 +101,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <param name="unsettled">
     /// The token of an earlier run of this client whose outcome is unknown. That run may still take effect.
     /// </param>
-    /// <param name="began">The timestamp at which the client's command began, if that was earlier.</param>
+    /// <param name="began">The timestamp from which <see cref="MaxWait"/> counts; null for now.</param>
     /// <param name="clientGone">Shortens the wait to <see cref="MaxWaitWithoutClient"/>.</param>
     public async Task<RunOutcome> RunAsync(
         Command[] commands,
@@ -112,11 +121,11 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
             }
         }
 
-        IdempotencyToken? token = mayWrite ? NewToken() : null;
+        IdempotencyToken? token = mayWrite ? NewIdempotencyToken() : null;
         Transaction run = Transaction.OfRun(commands, token, MaxValueBytes);
         RunOutcome outcome = await SendAsync(run, began.Value, clientGone);
 
-        // A run that only reads has not settled the earlier one.
+        // A run that only reads has not settled the earlier run, so that run's token is returned again.
         return mayWrite ? outcome : outcome with { Unsettled = unsettled };
     }
 
@@ -171,7 +180,8 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <summary>Reads a key.</summary>
     public ValueTask<ReadResult> GetAsync(string key, bool isStrong, long? began = null)
     {
-        // Otherwise a transaction with thousands of scripts would start all its remaining reads at once.
+        // After the command's deadline, no read is started. Otherwise a transaction with thousands of scripts would
+        // start all its remaining reads at once, because none of them is awaited any more.
         if (began is { } timestamp && time.GetElapsedTime(timestamp) >= MaxWait)
         {
             return ValueTask.FromResult(TimedOutRead);
@@ -196,10 +206,12 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
             new MultiGetResult(TimedOutRead, Entries: [], Next: null)
         );
 
-    /// <summary>Lists a page of keys for a command that <paramref name="began"/> at that timestamp.</summary>
+    /// <summary>
+    /// Lists a page of keys. <see cref="MaxWait"/> counts from the timestamp <paramref name="began"/>.
+    /// </summary>
     public ValueTask<ListResult> ListAsync(ListQuery query, long began)
     {
-        var timedOut = new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Node: "", TooSlow);
+        var timedOut = new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Node: "", NoAnswer);
         return WithinAsync(store.ListAsync(query), began, timedOut);
     }
 
@@ -215,6 +227,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         }
 
         Task<T> result = call.AsTask();
+        // The cast is needed because only a task without a result allows SuppressThrowing.
         await ((Task)result)
             .WaitAsync(TimeLeft(began, MaxWait), time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
@@ -226,7 +239,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         return await result;
     }
 
-    // A strong read never uses a copy, so it stores none.
+    // A strong read never uses a copy, so it does not keep its result as a copy either (NoStore).
     private static ReadOptions OptionsOf(bool isStrong) => new(IsStrong: isStrong, NoStore: isStrong);
 
     // Settles a run whose outcome is unknown: sends an empty run with the same token, so the primary ignores the
@@ -236,30 +249,33 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         Command noOp = InternalCommands.Literal([]);
         Transaction empty = Transaction.OfRun([noOp], unsettled, MaxValueBytes) with { IsRepeat = true };
         RunOutcome outcome = await SendAsync(empty, began, CancellationToken.None);
-        return outcome.Unsettled is null ? null : RunOutcome.Failed(Errors.NothingDone(TooSlow), unsettled);
+        // If the earlier run is still unsettled, the client's new command is not sent. So its error is "nothing was
+        // done".
+        return outcome.Unsettled is null ? null : RunOutcome.Failed(Errors.NothingDone(NoAnswer), unsettled);
     }
 
-    // After the first unknown outcome, the run is marked as a repeat. Its token then keeps its committed position, so
-    // that the primary can tell whether the idempotency record may have expired.
+    // Sends a run until the primary answers or the time is up. After the first unknown outcome, the run is marked as a
+    // repeat. Its token then keeps the committed position from before the first attempt, so that the primary can tell
+    // whether the idempotency record may have expired.
     private async ValueTask<RunOutcome> SendAsync(Transaction run, long began, CancellationToken clientGone)
     {
         TimeSpan timeLeft = TimeLeft(began, AttemptDeadline);
         if (timeLeft == TimeSpan.Zero)
         {
-            return Failure(run, TooSlow);
+            return FailureOf(run, NoAnswer);
         }
 
-        using var attempts = new CancellationTokenSource(timeLeft, time);
+        using var stopAttempts = new CancellationTokenSource(timeLeft, time);
         using CancellationTokenRegistration onClientGone = clientGone.UnsafeRegister(
-            _ => attempts.CancelAfter(TimeLeft(began, MaxWaitWithoutClient)),
+            _ => stopAttempts.CancelAfter(TimeLeft(began, MaxWaitWithoutClient)),
             state: null
         );
         while (true)
         {
             WriteResult result = await WithinAsync(
-                store.WriteAsync(run, attempts.Token),
+                store.WriteAsync(run, stopAttempts.Token),
                 began,
-                new WriteResult(WriteOutcome.Unknown, default, "", TooSlow)
+                late: new WriteResult(WriteOutcome.Unknown, default, "", NoAnswer)
             );
             _recentPosition.Update(result);
             if (result.Run is not null)
@@ -269,27 +285,32 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
 
             if (result.Outcome == WriteOutcome.Outdated && run.IsRepeat)
             {
-                // No attempt can take effect from now on, so the token is settled.
+                // An earlier attempt may have taken effect, but its record may have expired. The primary refuses all
+                // further attempts as outdated, so the run is settled and its token is not returned.
                 return RunOutcome.Failed(Errors.Unknown("the primary no longer remembers its outcome"));
             }
 
+            // A primary that knows Redis commands never answers a run with this outcome. Only an older version does.
             if (result.Outcome == WriteOutcome.ConditionFailed)
             {
-                return Failure(run, "the primary does not know commands; upgrade it");
+                return FailureOf(run, "the primary does not know commands; upgrade it");
             }
 
+            // The run may have taken effect. That is impossible without a token, because such a run only reads. It is
+            // also impossible if the token has no position, because the primary refuses such a run as outdated.
             if (result.Outcome == WriteOutcome.Unknown && run.IdempotencyToken?.Position is not null)
             {
                 run = run with { IsRepeat = true };
             }
 
-            if (attempts.IsCancellationRequested || time.GetElapsedTime(began) + RetryPause >= AttemptDeadline)
+            if (stopAttempts.IsCancellationRequested || time.GetElapsedTime(began) + RetryPause >= AttemptDeadline)
             {
-                return Failure(run, result.Detail ?? TooSlow);
+                return FailureOf(run, result.Detail ?? NoAnswer);
             }
 
             if (result.Outcome == WriteOutcome.Outdated)
             {
+                // No attempt has taken effect, so the run is sent again at once, with a newer committed position.
                 run = run.WithPosition(result.Committed);
             }
             else
@@ -305,13 +326,14 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         return timeLeft > TimeSpan.Zero ? timeLeft : TimeSpan.Zero;
     }
 
-    private static RunOutcome Failure(Transaction run, string reason) =>
+    private static RunOutcome FailureOf(Transaction run, string reason) =>
         run.IsRepeat
             ? RunOutcome.Failed(Errors.Unknown(reason), run.IdempotencyToken)
             : RunOutcome.Failed(Errors.NothingDone(reason));
 
-    private IdempotencyToken NewToken()
+    private IdempotencyToken NewIdempotencyToken()
     {
+        // Redis clients send no idempotency key. Random bytes take the place of its hash.
         Span<byte> hash = stackalloc byte[HashBytes];
         random.NextBytes(hash);
         return new IdempotencyToken(

@@ -14,17 +14,21 @@ namespace Diststore.Server.Redis.Sessions;
 /// <param name="backend">The cluster.</param>
 /// <param name="client">The connection.</param>
 /// <param name="database">The client's database.</param>
-/// <param name="unsettled">The token of an earlier run of this client that may still take effect.</param>
+/// <param name="unsettled">
+/// The idempotency token of an earlier run of this client whose outcome is unknown. That run may still take effect.
+/// </param>
 internal sealed partial class Flush(Backend backend, IClient client, int database, IdempotencyToken? unsettled)
 {
-    // A flush that has begun to delete retries, so it survives a failover. It gives up after this time without
-    // progress.
+    // Once a flush may have deleted keys, it retries after an error, so that it survives a failover. It gives up after
+    // this time without progress.
     private static readonly TimeSpan MaxStall = TimeSpan.FromMinutes(1);
 
     private readonly long _began = backend.Time.GetTimestamp();
     private bool _mayHaveDeleted;
 
-    /// <summary>The token of a run that may still take effect. There is none after OK.</summary>
+    /// <summary>
+    /// The idempotency token of a run that may still take effect; null if there is none, as after a successful flush.
+    /// </summary>
     public IdempotencyToken? Unsettled { get; private set; } = unsettled;
 
     private bool IsAbandoned =>
@@ -53,7 +57,7 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
 
         try
         {
-            string? error = await DeleteAllAsync(name);
+            string? error = await DeleteKeysOfCommandAsync(name);
             if (error is null)
             {
                 reply.Ok();
@@ -81,7 +85,8 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
             return "NOPERM all clients share the scripts, so SCRIPT FLUSH needs a token without a prefix";
         }
 
-        // Database 0 also holds configuration and leases. Some caching libraries send FLUSHDB to clear their cache.
+        // Database 0 also holds the keys of HTTP clients, such as configuration and leases. Some caching libraries send
+        // FLUSHDB to clear their cache, and would delete those too. So it needs an admin and a setting.
         bool deletesDatabase0 = name == "flushall" || (name == "flushdb" && database == 0);
         if (deletesDatabase0 && client.Rights < Rights.Admin)
         {
@@ -105,9 +110,10 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         return isValid ? null : Errors.Syntax;
     }
 
-    private async Task<string?> DeleteAllAsync(string name)
+    private async Task<string?> DeleteKeysOfCommandAsync(string name)
     {
-        // An empty run settles the earlier one first. Otherwise that could still create a key that the listing misses.
+        // First settles the unsettled run: before any run that may write, even this empty one, the backend makes sure
+        // that the earlier run cannot take effect later. Otherwise it could still create a key that the listing misses.
         if (Unsettled is not null)
         {
             string? error = await RunAsync(InternalCommands.Literal([]));
@@ -119,20 +125,20 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
 
         if (name == "script")
         {
-            return await DeleteAsync(ScriptStore.Prefix, includes: static _ => true);
+            return await DeleteByPrefixAsync(ScriptStore.Prefix, includes: static _ => true);
         }
 
         if (name == "flushall")
         {
-            return await DeleteAsync(prefix: "", includes: static key => !IsScript(key));
+            return await DeleteByPrefixAsync(prefix: "", includes: static key => !IsScript(key));
         }
 
         if (database == 0)
         {
-            return await DeleteAsync(prefix: "", includes: IsInDatabase0);
+            return await DeleteByPrefixAsync(prefix: "", includes: IsInDatabase0);
         }
 
-        return await DeleteAsync(Databases.PrefixOf(database), includes: static _ => true);
+        return await DeleteByPrefixAsync(Databases.PrefixOf(database), includes: static _ => true);
     }
 
     private static bool IsScript(string storedKey) =>
@@ -140,22 +146,24 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
 
     private static bool IsInDatabase0(string storedKey) => Databases.FromStored(database: 0, storedKey) is not null;
 
-    // Lists a snapshot. Otherwise the flush would never end if clients add keys faster than it deletes them.
-    private async Task<string?> DeleteAsync(string prefix, Func<string, bool> includes)
+    // Deletes the keys with a prefix that the filter includes and the client's access token allows. Returns the error,
+    // or null. It lists a snapshot. Otherwise the flush would never end if clients add keys faster than it deletes
+    // them.
+    private async Task<string?> DeleteByPrefixAsync(string prefix, Func<string, bool> includes)
     {
-        if (KeyScans.Narrow(prefix, client.Prefix) is not { } allowed)
+        if (KeyScans.Narrow(prefix, client.Prefix) is not { } allowedPrefix)
         {
-            return null;
+            return null; // the client may use no key with this prefix, so there is nothing to delete
         }
 
         var query = new ListQuery(
-            allowed,
+            allowedPrefix,
             After: null,
             ListQuery.MaxLimit,
             IsStrong: true,
             Snapshot: backend.NewSnapshotId()
         );
-        long progressAt = backend.Time.GetTimestamp();
+        long lastProgressAt = backend.Time.GetTimestamp();
         while (!IsAbandoned && !backend.Stopping.IsCancellationRequested)
         {
             ListResult page = await backend.ListAsync(query, backend.Time.GetTimestamp());
@@ -177,10 +185,10 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
             if (error is null)
             {
                 query = query with { After = page.Next };
-                progressAt = backend.Time.GetTimestamp();
+                lastProgressAt = backend.Time.GetTimestamp();
                 await client.YieldAsync();
             }
-            else if (_mayHaveDeleted && backend.Time.GetElapsedTime(progressAt) < MaxStall)
+            else if (_mayHaveDeleted && backend.Time.GetElapsedTime(lastProgressAt) < MaxStall)
             {
                 await Task.Delay(Backend.RetryPause, backend.Time);
             }
@@ -197,7 +205,8 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
     {
         string[] keys = [.. page.Keys.Select(static key => key.Key).Where(includes)];
 
-        // After an unknown outcome, even an empty page needs a run. It settles the delete that may still be on its way.
+        // After an unknown outcome, even an empty page needs a run. Otherwise the earlier delete could still be on its
+        // way, and take effect after the flush has replied.
         if (keys.Length == 0 && Unsettled is null)
         {
             return null;
@@ -212,6 +221,7 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         return error;
     }
 
+    // Sends one command to the primary as a run. Returns the error of the run or of the command, or null.
     private async Task<string?> RunAsync(Command command)
     {
         RunOutcome outcome = await backend.RunAsync(

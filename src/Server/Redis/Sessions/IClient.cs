@@ -18,10 +18,12 @@ internal interface IClient
     /// <summary>The address and the port of the client.</summary>
     string Address { get; }
 
-    /// <summary>The rights of its token; all if no token is required.</summary>
+    /// <summary>The rights of the client's access token; all rights if no token is required.</summary>
     Rights Rights { get; }
 
-    /// <summary>The prefix of the stored keys that it may use; empty for all.</summary>
+    /// <summary>
+    /// The prefix to which the client's token limits its keys, in their stored form; empty for all keys.
+    /// </summary>
     string Prefix { get; }
 
     /// <summary>True if clients need a token.</summary>
@@ -31,23 +33,29 @@ internal interface IClient
     CancellationToken Disconnected { get; }
 
     /// <summary>
-    /// Uses a token from now on. Returns false, and changes nothing, if it is not valid or has another name.
+    /// Uses an access token from now on. Returns false, and changes nothing, if the token is not valid, or if
+    /// <paramref name="name"/> is neither the token's name nor "default".
     /// </summary>
     bool TryAuthenticate(string name, string token);
 
     /// <summary>Forgets the token.</summary>
     void LogOut();
 
-    /// <summary>Reserves memory for the unsent replies, given their total bytes. Returns false at the limit.</summary>
-    bool TryHoldReplies(int bytes);
+    /// <summary>
+    /// Reserves memory for the unsent replies. The argument is their total size, including the bytes that are already
+    /// reserved. Returns false at the memory limit.
+    /// </summary>
+    bool TryHoldReplies(int totalBytes);
 
     /// <summary>
-    /// Reserves memory for the waiting commands and their prepared replies, given their total bytes. Returns false at
-    /// the limit.
+    /// Reserves memory for the waiting commands and their prepared replies. The argument is their total size, including
+    /// the bytes that are already reserved. Returns false at the memory limit.
     /// </summary>
-    bool TryHoldCommands(int bytes);
+    bool TryHoldCommands(int totalBytes);
 
-    /// <summary>Counts the client as one that subscribes or tracks keys. Returns false at the limit.</summary>
+    /// <summary>
+    /// Counts the client as one that subscribes or tracks keys. Returns false if the process has too many of those.
+    /// </summary>
     bool TryBecomeSubscriber();
 
     /// <summary>Counts a command, and writes it to the audit log if it is audited.</summary>

@@ -9,13 +9,14 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// Executes one SCAN, KEYS or DBSIZE. It reads pages from the primary, even on the port for copies. It sees only the
-/// keys that begin with the prefix of the client's token.
+/// Executes one SCAN, KEYS or DBSIZE. It reads pages from the primary, even on <c>Redis:CopiesPort</c>. If the client's
+/// access token is limited to a prefix, it sees only the keys with that prefix. A client's key is stored behind the
+/// prefix of its database, either as it is or encoded; see <see cref="Databases"/>.
 /// </summary>
 internal sealed class KeyScans(Backend backend, IClient client, int database, RespWriter reply)
 {
     private readonly long _began = backend.Time.GetTimestamp();
-    private readonly string _tokenPrefix = client.Prefix;
+    private readonly string _allowedPrefix = client.Prefix;
 
     /// <summary>Executes the command. Writes its reply, or returns the error.</summary>
     public Task<string?> ExecuteAsync(string name, byte[][] arguments) =>
@@ -23,10 +24,13 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         {
             "scan" => ScanAsync(arguments),
             "keys" => KeysAsync(arguments[1]),
-            _ => CountAsync(),
+            _ => CountAsync(), // DBSIZE
         };
 
-    /// <summary>Returns the longer of two prefixes, or null if no key can begin with both.</summary>
+    /// <summary>
+    /// Returns the prefix of the keys that begin with both prefixes, which is the longer one. Returns null if no key
+    /// can begin with both.
+    /// </summary>
     public static string? Narrow(string prefix, string other)
     {
         if (prefix.StartsWith(other, StringComparison.Ordinal))
@@ -48,7 +52,7 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
 
         var keys = new List<byte[]>();
         long nextCursor = 0; // 0 ends the scan
-        if (NarrowToToken(Databases.PrefixOf(database)) is { } prefix)
+        if (NarrowToAllowedKeys(Databases.PrefixOf(database)) is { } prefix)
         {
             var query = new ListQuery(prefix, After: null, ListQuery.MaxLimit, IsStrong: true, Cursor: options.Cursor);
             ListResult page = await backend.ListAsync(query, _began);
@@ -58,7 +62,7 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
             }
 
             ListedKey[] ofType = Array.FindAll(page.Keys, key => options.Type is null || HasType(key, options.Type));
-            await MatchAsync(ofType, options.Pattern, keys);
+            await AddMatchingKeysAsync(ofType, options.Pattern, keys);
             nextCursor = page.NextCursor ?? 0;
         }
 
@@ -89,9 +93,9 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
 
         var keys = new List<byte[]>();
         long bytes = 0;
-        foreach (string prefix in PrefixesOf(AsciiPrefixOf(pattern)))
+        foreach (string prefix in StoredPrefixesOf(AsciiPrefixOf(pattern)))
         {
-            string? error = await ReadPagesAsync(prefix, ListFields.Keys, AddMatchesAsync);
+            string? error = await ReadPagesAsync(prefix, ListFields.Keys, OnPageAsync);
             if (error is not null)
             {
                 return error;
@@ -100,9 +104,9 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
 
         return WriteKeys(keys, cursor: null);
 
-        async ValueTask<string?> AddMatchesAsync(ListResult page)
+        async ValueTask<string?> OnPageAsync(ListResult page)
         {
-            bytes += await MatchAsync(page.Keys, pattern, keys);
+            bytes += await AddMatchingKeysAsync(page.Keys, pattern, keys);
             return bytes > Command.MaxBytes ? "ERR the matching keys come to more than 4 MiB; use SCAN" : null;
         }
     }
@@ -112,8 +116,9 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         List<(string Prefix, int Sign)> ranges = [(Databases.PrefixOf(database), +1)];
         if (database == 0)
         {
-            // The prefix of database 0 covers all stored keys, so the reserved keys are subtracted. These include the
-            // encoded keys of database 0, which are added again.
+            // The prefix of database 0 is empty, so its count includes all stored keys. The keys below the reserved
+            // prefix, such as those of the other databases, are subtracted. That also subtracts the encoded keys of
+            // database 0, so they are added again.
             ranges.Add((Databases.Reserved, -1));
             ranges.Add((Databases.BinaryPrefixOf(0), +1));
         }
@@ -121,7 +126,7 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         long count = 0;
         foreach ((string prefix, int sign) in ranges)
         {
-            if (NarrowToToken(prefix) is not { } allowedPrefix)
+            if (NarrowToAllowedKeys(prefix) is not { } allowedPrefix)
             {
                 continue;
             }
@@ -137,11 +142,12 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
             }
         }
 
+        // The ranges are counted one after another, so concurrent writes can make the sum negative.
         reply.Integer(Math.Max(0, count));
         return null;
     }
 
-    // Passes each page to a function, until the listing fails or the function returns an error. Returns that error.
+    // Passes each page to onPage, until the listing fails or onPage returns an error. Returns that error, or null.
     private async Task<string?> ReadPagesAsync(
         string prefix,
         ListFields fields,
@@ -173,7 +179,7 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
     }
 
     // Adds the matching keys of a page to the list. Returns their memory, in bytes.
-    private async ValueTask<long> MatchAsync(ListedKey[] page, byte[] pattern, List<byte[]> keys)
+    private async ValueTask<long> AddMatchingKeysAsync(ListedKey[] page, byte[] pattern, List<byte[]> keys)
     {
         long bytes = 0;
         foreach (ListedKey[] chunk in page.Chunk(Pipeline.MaxCommandsAtOnce))
@@ -192,6 +198,7 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return bytes;
     }
 
+    // Writes the reply of SCAN, or without a cursor that of KEYS. Returns the error, or null.
     private string? WriteKeys(List<byte[]> keys, string? cursor)
     {
         int keyBytes = keys.Sum(static key => key.Length + Command.ArgumentOverheadBytes);
@@ -211,24 +218,25 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return null;
     }
 
-    // Returns the prefixes to list for the keys of this database that begin with a text. A key is stored either plain
-    // or encoded. The prefixes do not overlap, so no key is listed twice.
-    private IEnumerable<string> PrefixesOf(string start)
+    // Returns the stored prefixes to list, in order to find the client's keys that begin with start. A key is stored
+    // either plain or encoded, and each form has its own prefix. The returned prefixes do not overlap, so no key is
+    // listed twice.
+    private IEnumerable<string> StoredPrefixesOf(string start)
     {
         string plain = Databases.PrefixOf(database) + start;
-        string binary = Databases.BinaryPrefixOf(database);
-        string[] prefixes = [plain, binary];
+        string encoded = Databases.BinaryPrefixOf(database);
+        string[] prefixes = [plain, encoded];
         if (Databases.IsReserved(database, start))
         {
-            prefixes = [binary];
+            prefixes = [encoded]; // all keys with this start are stored encoded
         }
-        else if (binary.StartsWith(plain, StringComparison.Ordinal))
+        else if (encoded.StartsWith(plain, StringComparison.Ordinal))
         {
-            prefixes = [plain];
+            prefixes = [plain]; // this prefix covers the encoded keys too
         }
 
-        return prefixes.Select(NarrowToToken).OfType<string>();
+        return prefixes.Select(NarrowToAllowedKeys).OfType<string>();
     }
 
-    private string? NarrowToToken(string prefix) => Narrow(prefix, _tokenPrefix);
+    private string? NarrowToAllowedKeys(string prefix) => Narrow(prefix, _allowedPrefix);
 }

@@ -8,7 +8,7 @@ namespace Diststore.Server.Redis.Sessions;
 /// <summary>A command of a client that waits in the <see cref="Pipeline"/>.</summary>
 /// <param name="Info">Its row in the command table; null for an unknown command.</param>
 /// <param name="Command">The command, if it has to be evaluated.</param>
-/// <param name="Reply">Its reply, if that is already known.</param>
+/// <param name="Reply">Its reply, if that is known without the cluster, as for PING or a syntax error.</param>
 /// <param name="SizeBytes">Its approximate memory.</param>
 /// <param name="Kind">The kind of the command, which decides where it runs.</param>
 /// <param name="IsStrong">True if a read needs the newest values.</param>
@@ -50,13 +50,17 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     /// <summary>The number of commands after which a connection yields to other connections.</summary>
     public const int MaxCommandsAtOnce = 100;
 
-    // A reply up to this size uses the memory of its command. An out-of-memory error in its place would be as long.
+    // A reply up to this size needs no reservation: it uses the memory that was reserved for its command. Refusing it
+    // would save nothing, because the out-of-memory error would be as long.
     private const int ShortReplyBytes = 128;
 
     // The memory that is reserved for the next reply before a further command begins.
     private const int NextReplyBytes = 1024;
 
     private readonly Queue<Step> _steps = new();
+
+    // The token of an earlier run whose outcome is unknown. The next write first "settles" that run: it makes sure that
+    // the run cannot take effect later.
     private IdempotencyToken? _unsettled;
 
     /// <summary>
@@ -77,10 +81,10 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     /// <summary>Called with the versions of the keys of WATCH; with null if they are unknown.</summary>
     public required Action<IEnumerable<KeyVersion>?> OnWatched { get; init; }
 
-    /// <summary>Called with each command of a run and its reply, before that is written.</summary>
+    /// <summary>Called with each command of a run and its reply, before the reply is written.</summary>
     public required Action<Step, byte[]> OnRun { get; init; }
 
-    /// <summary>Called with the error of a command that is <see cref="Step.IsSetup"/>.</summary>
+    /// <summary>Called with the error of a setup command: one that has <see cref="Step.IsSetup"/>.</summary>
     public required Action<string> OnSetupFailed { get; init; }
 
     /// <summary>
@@ -96,7 +100,10 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         SizeBytes += step.SizeBytes;
     }
 
-    /// <summary>Executes a flush. Like each write, it first settles an earlier run whose outcome is unknown.</summary>
+    /// <summary>
+    /// Executes FLUSHDB, FLUSHALL or SCRIPT FLUSH. Like each write, it first settles an earlier run whose outcome is
+    /// unknown. Writes the reply, or returns the error.
+    /// </summary>
     public async Task<string?> FlushAsync(int database, string name, byte[][] arguments)
     {
         var flush = new Flush(backend, client, database, _unsettled);
@@ -128,7 +135,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         Step first = _steps.Peek();
         if (first.Work is not null)
         {
-            return new ValueTask(RunAloneAsync(first));
+            return new ValueTask(ExecuteWorkAsync(first));
         }
 
         if (first.Command is not { } command)
@@ -138,22 +145,23 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
 
         bool isPlainRead = first.Kind == CommandKind.Read && command.Keys.Length <= MultiGetRequest.MaxKeys;
+        // After a failure, reads take this way too. SendRunAsync then fails all commands without a call.
         if (HasFailed || !isPlainRead)
         {
-            return new ValueTask(RunAsync(maxCommands: int.MaxValue));
+            return new ValueTask(SendRunAsync(maxCommands: int.MaxValue));
         }
 
         // A strong read costs a call to the primary, so it is batched with the reads behind it.
         bool mayBeBatched = first.IsStrong && _steps.Count > 1;
         if (first.Info!.Name == "get" && !mayBeBatched)
         {
-            return GetAsync(command.Keys[0], first.IsStrong);
+            return ExecuteGetAsync(command.Keys[0], first.IsStrong);
         }
 
-        return new ValueTask(ReadAsync(first.IsStrong));
+        return new ValueTask(ExecuteReadsAsync(first.IsStrong));
     }
 
-    private async Task RunAloneAsync(Step step)
+    private async Task ExecuteWorkAsync(Step step)
     {
         string? error;
         if (HasFailed && !step.IsSetup)
@@ -170,7 +178,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             HasFailed = true;
         }
 
-        // Without an error, the work has already written its reply.
+        // Without an error, the work has already written its reply. A setup command with a temporary error gets no
+        // reply, because OnSetupFailed closes the connection.
         byte[] reply = error is null ? [] : RespWriter.ErrorOf(error);
         bool closesWithoutReply = step.IsSetup && Errors.IsTemporary(error);
         Finish(closesWithoutReply ? [] : reply);
@@ -183,7 +192,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         await client.YieldAsync();
     }
 
-    private async ValueTask GetAsync(string key, bool isStrong)
+    private async ValueTask ExecuteGetAsync(string key, bool isStrong)
     {
         ReadResult read = await backend.GetAsync(key, isStrong);
         if (MultiGetResult.IsKnown(read))
@@ -199,7 +208,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
 
     // Reads the keys of consecutive read commands in one call, so strong reads see one state. With concurrent calls, a
     // later command could see an older state than an earlier one.
-    private async Task ReadAsync(bool isStrong)
+    private async Task ExecuteReadsAsync(bool isStrong)
     {
         var keys = new List<string>();
         foreach (Step step in _steps)
@@ -218,26 +227,27 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             keys.AddRange(stepKeys);
         }
 
-        MultiGetResult read = await backend.GetManyAsync([.. keys], isStrong);
-        if (read.Read.Outcome != ReadOutcome.Found)
+        MultiGetResult result = await backend.GetManyAsync([.. keys], isStrong);
+        // For many keys, Found means that the read has succeeded. A missing key is a null among the entries.
+        if (result.Read.Outcome != ReadOutcome.Found)
         {
             HasFailed = true;
-            Finish(RespWriter.ErrorOf(Errors.NothingDone(read.Read.Detail)));
+            Finish(RespWriter.ErrorOf(Errors.NothingDone(result.Read.Detail)));
         }
-        else if (read.Entries.Count < _steps.Peek().Command!.Keys.Length)
+        else if (result.Entries.Count < _steps.Peek().Command!.Keys.Length)
         {
             // The first command's values do not fit into one result. The primary evaluates it, and loads only what it
             // needs.
-            await RunAsync(maxCommands: 1);
+            await SendRunAsync(maxCommands: 1);
         }
         else
         {
-            FinishReads(read.Entries, isForwarded: read.Read.Forwarding != Forwarding.None);
+            FinishReads(result.Entries, isForwarded: result.Read.Forwarding != Forwarding.None);
         }
     }
 
-    // Evaluates the first commands. The entries belong to their keys, in the same order. Commands that are left over
-    // read their keys again later.
+    // Evaluates the first waiting commands. There is one entry for each of their keys, in the same order, but the last
+    // entries may be missing. Commands that are not evaluated here stay in the queue, and read their keys again later.
     private void FinishReads(IReadOnlyList<Entry?> entries, bool isForwarded)
     {
         int nextEntry = 0;
@@ -271,6 +281,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
                 nextEntry++;
             }
 
+            // These commands need no clock. Those that do have the kind ReadAtPrimary.
             var space = new KeySpace(states, now: default, backend.MaxValueBytes);
             Finish(CommandEvaluator.Instance.Evaluate(command, space), isForwarded);
             evaluatedBytes += space.UsedBytes;
@@ -293,11 +304,11 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
 
         replies.BulkOrNull(entry?.Value);
-        Finish(reply: [], isForwarded);
+        Finish(reply: [], isForwarded); // the reply is already written
     }
 
     // Sends the first commands as one run, and writes their replies.
-    private async Task RunAsync(int maxCommands)
+    private async Task SendRunAsync(int maxCommands)
     {
         CommandKind runKind = RunKindOf(_steps.Peek());
         Command[] commands = CollectRun(runKind, maxCommands, out bool mayWrite);
@@ -328,12 +339,13 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     private static CommandKind RunKindOf(Step step) =>
         step.Kind is CommandKind.Script or CommandKind.Publish ? step.Kind : CommandKind.Write;
 
-    // Returns the first commands that fit into one run. Steps whose reply is known do not end the run.
+    // Returns the first commands that fit into one run. It skips steps whose reply is already known, so they do not end
+    // the run.
     private Command[] CollectRun(CommandKind runKind, int maxCommands, out bool mayWrite)
     {
         var commands = new List<Command>();
         int bytes = 0;
-        int keys = 0;
+        int keyCount = 0;
         mayWrite = false;
         int maxCount = runKind == CommandKind.Script ? MaxCommandsAtOnce : maxCommands;
         foreach (Step step in _steps.Where(static step => step.Reply is null).Take(maxCount))
@@ -344,8 +356,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             }
 
             bytes += step.SizeBytes;
-            keys += step.Command.KeyCount;
-            bool isTooLarge = bytes > MaxBytes || keys > MultiGetRequest.MaxKeys;
+            keyCount += step.Command.KeyCount;
+            bool isTooLarge = bytes > MaxBytes || keyCount > MultiGetRequest.MaxKeys;
             if (isTooLarge && commands.Count > 0)
             {
                 break;
@@ -369,12 +381,14 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             FinishKnownReplies();
             Step step = _steps.Peek();
 
-            // After a repeat, the primary has no reply for a command if that reply was too long to remember.
+            // The primary answers a repeated run from its idempotency record. If a reply was too long for that record,
+            // it is null here.
             byte[]? reply = errorReply ?? result!.Replies[i];
             reply ??= RespWriter.ErrorOf(Errors.ReplyLost);
             if (step.Info?.Name == "watch")
             {
-                // The versions of its keys are the last ones, because the session adds no command behind WATCH.
+                // Versions lists the versions of the run's keys. Those of WATCH are the last ones, because the session
+                // adds no command behind WATCH. A reply that begins with "+" is a status, here OK.
                 bool isOk = reply.AsSpan().StartsWith("+"u8);
                 OnWatched(isOk ? result!.Versions.TakeLast(step.Command!.Keys.Length) : null);
             }
@@ -414,8 +428,9 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
 
         replies.Raw(reply);
 
-        // A script can return any error, so it is reported as a plain ERR. Otherwise a script could have its writes
-        // audited as refused, or put a value into the log.
+        // A script can return any error text, so the audit log and the statistics get a plain ERR. Otherwise a script
+        // could have its writes audited as refused, or put a stored value into the audit log. A reply that begins with
+        // "-" is an error. After a failure of the cluster, the error is not the script's own.
         bool isScriptError = step.Kind == CommandKind.Script && !HasFailed && reply.StartsWith("-"u8);
         ReadOnlySpan<byte> reportedReply = isScriptError ? "-ERR\r\n"u8 : reply;
         string[] keys = command.Parts is null ? command.Keys : [.. command.Parts.SelectMany(static part => part.Keys)];

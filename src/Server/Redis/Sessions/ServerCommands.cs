@@ -17,12 +17,13 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     // Clients decide by this version which commands they can use.
     private const string RedisVersion = "7.4.0";
     private const string DefaultUser = "default";
-    private const string WrongToken = "WRONGPASS invalid username-password pair or user is disabled.";
-    private const string NoTokens =
+    private const string WrongTokenError = "WRONGPASS invalid username-password pair or user is disabled.";
+    private const string NoTokenRequiredError =
         "ERR AUTH <password> called without any password configured for the default user. "
         + "Are you sure your configuration is correct?";
     private const int MaxNameBytes = 256;
 
+    // The settings of Redis that CONFIG GET reports. They are fixed, and only describe how Diststore behaves.
     private static readonly (string Name, string Value)[] ConfigSettings =
     [
         ("databases", $"{Databases.Count}"),
@@ -37,8 +38,8 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         WriteDescriptions(reply, [.. CommandTable.All])
     );
 
-    private byte[] _name = [];
-    private byte[] _library = [];
+    private byte[] _clientName = [];
+    private byte[] _libraryName = [];
     private byte[] _libraryVersion = [];
 
     /// <summary>The id of the session in this process.</summary>
@@ -47,7 +48,8 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     /// <summary>The selected database.</summary>
     public int Database { get; set; }
 
-    // Every process reports the role master, because clients refuse to write to a replica.
+    // Every process reports Redis' role "master", also if it is no master of the cluster, because clients refuse to
+    // write to a replica. "loading:1" is Redis' sign that a server cannot serve commands for now.
     private (string Name, string Text)[] InfoSections =>
         [
             (
@@ -91,7 +93,8 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
             + $"or more than {MaxNameBytes} bytes.";
     }
 
-    // Writes the reply and returns null, or returns the error. So do the methods of the single commands below.
+    // Writes the reply and returns null, or returns the error. The methods for single commands that return a string,
+    // such as Auth and Select, do the same.
     private string? Dispatch(string name, byte[][] arguments)
     {
         string subcommand = arguments.Length > 1 ? Call.Option(arguments[1]) : "";
@@ -118,13 +121,13 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
                 WriteTime(reply, backend.Time.GetUtcNow());
                 return null;
             case "info":
-                Info([.. arguments.Skip(1).Select(Call.Option)]);
+                WriteInfo([.. arguments.Skip(1).Select(Call.Option)]);
                 return null;
             case "config" when subcommand == "GET" && arguments.Length > 2:
-                ConfigGet(arguments[2..]);
+                WriteMatchingConfig(arguments[2..]);
                 return null;
             case "client":
-                return Client(arguments);
+                return ExecuteClientSubcommand(arguments);
             case "command":
                 return DescribeCommands(arguments);
             case "function" when subcommand == "FLUSH": // there are no functions to delete
@@ -145,7 +148,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     {
         if (arguments.Length == 2 && !client.RequiresToken)
         {
-            return NoTokens;
+            return NoTokenRequiredError;
         }
 
         if (arguments.Length > 3)
@@ -167,7 +170,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     {
         string userName = user is null ? DefaultUser : Errors.Quote(user);
         bool isValid = client.TryAuthenticate(userName, Encoding.UTF8.GetString(token));
-        return isValid ? null : WrongToken;
+        return isValid ? null : WrongTokenError;
     }
 
     private string? Select(byte[] index)
@@ -186,7 +189,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     {
         Database = 0;
         reply.Protocol = 2;
-        _name = [];
+        _clientName = [];
         client.LogOut();
         reply.Status("RESET");
     }
@@ -205,8 +208,8 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
             return "NOPROTO unsupported protocol version";
         }
 
-        byte[] name = _name;
-        int position = 2;
+        byte[] name = _clientName;
+        int position = 2; // the options begin after HELLO and the protocol
         while (position < arguments.Length)
         {
             string option = Call.Option(arguments[position]);
@@ -242,7 +245,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         }
 
         reply.Protocol = (int)protocol;
-        _name = name;
+        _clientName = name;
         WriteHelloReply();
         return null;
     }
@@ -272,7 +275,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         reply.Integer(value);
     }
 
-    private void Info(string[] requested)
+    private void WriteInfo(string[] requested)
     {
         bool wantsAll =
             requested.Length == 0 || requested.Any(static name => name is "ALL" or "DEFAULT" or "EVERYTHING");
@@ -282,7 +285,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         reply.Verbatim(string.Join("\r\n", sections));
     }
 
-    private void ConfigGet(byte[][] patterns)
+    private void WriteMatchingConfig(byte[][] patterns)
     {
         (string Name, string Value)[] found = Array.FindAll(ConfigSettings, setting =>
             patterns.Any(pattern => MatchesIgnoringCase(pattern, setting.Name))
@@ -300,7 +303,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         return Glob.Matches(Encoding.UTF8.GetBytes(lowerCasePattern), Encoding.ASCII.GetBytes(settingName));
     }
 
-    private string? Client(byte[][] arguments)
+    private string? ExecuteClientSubcommand(byte[][] arguments)
     {
         switch (Call.Option(arguments[1]))
         {
@@ -308,12 +311,12 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
                 reply.Integer(Id);
                 return null;
             case "GETNAME" when arguments.Length == 2:
-                reply.BulkOrNull(_name.Length == 0 ? null : _name);
+                reply.BulkOrNull(_clientName.Length == 0 ? null : _clientName);
                 return null;
             case "SETNAME" when arguments.Length == 3:
-                return SetName(ref _name, arguments[2]);
+                return SetName(ref _clientName, arguments[2]);
             case "SETINFO" when arguments.Length == 4 && Call.Option(arguments[2]) == "LIB-NAME":
-                return SetName(ref _library, arguments[3]);
+                return SetName(ref _libraryName, arguments[3]);
             case "SETINFO" when arguments.Length == 4 && Call.Option(arguments[2]) == "LIB-VER":
                 return SetName(ref _libraryVersion, arguments[3]);
             case "INFO" when arguments.Length == 2:
@@ -338,8 +341,8 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
 
     private void WriteClientInfo()
     {
-        string name = Encoding.ASCII.GetString(_name);
-        string library = Encoding.ASCII.GetString(_library);
+        string name = Encoding.ASCII.GetString(_clientName);
+        string library = Encoding.ASCII.GetString(_libraryName);
         string libraryVersion = Encoding.ASCII.GetString(_libraryVersion);
         reply.Verbatim(
             $"id={Id} addr={client.Address} name={name} db={Database} resp={reply.Protocol} "
@@ -349,6 +352,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
 
     private string? DescribeCommands(byte[][] arguments)
     {
+        // COMMAND without a subcommand is the same as COMMAND INFO. Names of commands can follow these two words.
         string subcommand = arguments.Length > 1 ? Call.Option(arguments[1]) : "INFO";
         switch (subcommand)
         {
@@ -395,10 +399,10 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         reply.Array(6);
         reply.Bulk(command.Name);
         reply.Integer(command.Arity);
-        reply.Array(1);
+        reply.Array(1); // the flags: always exactly one
         reply.Status(FlagOf(command));
         bool hasKeys = command.LastKey != 0;
-        reply.Integer(hasKeys ? 1 : 0);
+        reply.Integer(hasKeys ? 1 : 0); // the position of the first key among the arguments
         reply.Integer(command.LastKey);
         reply.Integer(hasKeys ? command.KeyStep : 0);
     }

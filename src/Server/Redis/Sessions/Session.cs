@@ -7,33 +7,38 @@ using Diststore.Server.Redis.Pushes;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// The state of one client: its database, its transaction and its watched keys. It checks each command and passes it to
-/// the <see cref="Pipeline"/>. Knows no sockets. Not thread-safe.
+/// The state of one client: its database, its transaction and its watched keys. A command first waits here as a
+/// request. The session then checks it, and passes it to the <see cref="Pipeline"/> as a step. A token here is the
+/// client's access token. Knows no sockets. Not thread-safe.
 /// </summary>
 internal sealed class Session
 {
     // The memory for the array of a request's arguments, and for its slot in a queue that grows by doubling.
     private const int RequestOverheadBytes = 96;
 
-    private static readonly byte[] Queued = "+QUEUED\r\n"u8.ToArray();
+    private static readonly byte[] QueuedReply = "+QUEUED\r\n"u8.ToArray();
 
     private readonly Backend _backend;
     private readonly IClient _client;
     private readonly bool _readsCopies;
     private readonly Pipeline _pipeline;
     private readonly ServerCommands _serverCommands;
-    private readonly RespWriter _knownReply = new(); // builds a reply that then waits in the pipeline
-    private readonly Queue<RespRequest> _requests = new();
-    private readonly Dictionary<string, LogPosition> _watched = new(StringComparer.Ordinal);
+
+    // Builds a "known" reply: one that needs no call to the cluster. That reply then waits in the pipeline behind
+    // earlier commands. The protocol of this writer is the one that the client has chosen.
+    private readonly RespWriter _knownReply = new();
+    private readonly Queue<RespRequest> _requests = new(); // received, but not yet in the pipeline
+    private readonly Dictionary<string, LogPosition> _watchedVersions = new(StringComparer.Ordinal);
     private int _requestBytes;
     private int _watchedBytes;
 
-    // True if the pipeline's last command, such as WATCH or SUBSCRIBE, changes the meaning of the next ones.
+    // True if the pipeline must run empty before it gets further commands. Its last command, such as WATCH or
+    // SUBSCRIBE, changes the meaning of the next ones.
     private bool _waitsForPipeline;
-    private PushCommands? _pushes;
-    private bool _hasWatchFailed;
-    private int? _selectedByExec; // the database that a SELECT inside the waiting EXEC chooses
-    private Multi? _multi;
+    private PushCommands? _pushCommands; // created by the first command for subscriptions or tracking
+    private bool _hasWatchFailed; // true if a WATCH has not learned the versions of its keys
+    private int? _databaseAfterExec; // the database that a SELECT inside the waiting EXEC chooses
+    private Multi? _multi; // the open transaction; null outside MULTI
 
     /// <param name="backend">The cluster.</param>
     /// <param name="client">The connection.</param>
@@ -68,40 +73,40 @@ internal sealed class Session
     public int HeldBytes => WaitingBytes + _watchedBytes + (_multi?.SizeBytes ?? 0);
 
     /// <summary>The client's mailbox while it has subscriptions or tracks keys, or has pushes left.</summary>
-    public Mailbox? Mailbox => IsListening || HasWaitingPushes ? _pushes!.Mailbox : null;
+    public Mailbox? Mailbox => IsListening || HasWaitingPushes ? _pushCommands!.Mailbox : null;
 
     /// <summary>True if the client has subscriptions or tracks keys.</summary>
     public bool IsListening => IsSubscribed || IsTracking;
 
-    private bool IsSubscribed => _pushes is { IsSubscribed: true };
+    private bool IsSubscribed => _pushCommands is { IsSubscribed: true };
 
-    private bool IsTracking => _pushes?.Tracking is not null;
+    private bool IsTracking => _pushCommands?.Tracking is not null;
 
-    private bool HasWaitingPushes => _pushes is not null && !_pushes.Mailbox.IsEmpty;
+    private bool HasWaitingPushes => _pushCommands is not null && !_pushCommands.Mailbox.IsEmpty;
 
     // In RESP2, a subscriber may send only a few commands, because it could not tell other replies from messages.
     private bool IsResp2Subscriber => IsSubscribed && _knownReply.Protocol == 2;
 
     /// <summary>
-    /// Moves about <paramref name="bytes"/> of pushes to the replies, unless the pipeline has a command. Otherwise the
-    /// invalidation of a key could overtake the reply with its former value.
+    /// Moves pushes of about <paramref name="maxBytes"/> in total from the mailbox to the replies, unless the pipeline
+    /// has a command. Otherwise the invalidation of a key could overtake the reply with its former value.
     /// </summary>
-    public void TakePushes(int bytes)
+    public void TakePushes(int maxBytes)
     {
         if (_pipeline.Count == 0)
         {
-            _pushes?.Mailbox.MoveTo(Replies, Replies.Length + bytes);
+            _pushCommands?.Mailbox.MoveTo(Replies, Replies.Length + maxBytes);
         }
     }
 
     /// <summary>Ends the subscriptions and the tracking, and drops the pushes.</summary>
     public void StopListening()
     {
-        if (_pushes is not null)
+        if (_pushCommands is not null)
         {
-            _pushes.Reset();
-            _backend.Pushes.Remove(_pushes.Mailbox);
-            _pushes = null;
+            _pushCommands.Reset();
+            _backend.Pushes.Remove(_pushCommands.Mailbox);
+            _pushCommands = null;
         }
     }
 
@@ -116,7 +121,7 @@ internal sealed class Session
     {
         Close();
         _pipeline.Clear();
-        EndTransaction();
+        EndTransactionAndWatch();
         Replies.Error(error);
     }
 
@@ -149,7 +154,8 @@ internal sealed class Session
             TakePushes(Pipeline.MaxBytes);
             if (_pipeline.HasFailed && !hadFailed)
             {
-                // The commands in the socket have waited as long as the failed one, so they fail with it.
+                // The commands in the socket have waited as long as the failed one, so they must fail with it. Taking
+                // them now keeps the pipeline from running empty, which would clear HasFailed.
                 _client.TakeArrivedCommands();
             }
 
@@ -182,14 +188,16 @@ internal sealed class Session
             RespRequest request = _requests.Peek();
             CommandInfo? info = request.Error is null ? CommandTable.Find(request.Arguments[0]) : null;
 
-            // These commands change the token or the protocol, which earlier commands still need.
+            // AUTH, HELLO and RESET change the token or the protocol. Earlier commands still need the old ones, so
+            // these three wait until the pipeline is empty.
             if (_pipeline.Count > 0 && info?.Name is "auth" or "hello" or "reset")
             {
                 break;
             }
 
-            // The next request may have a known reply, which can be hundreds of times as long as the request. So such
-            // replies are built ahead only behind a command for the cluster, to keep its run together.
+            // The next request may have a known reply, such as that of COMMAND, which can be hundreds of times as long
+            // as the request. Building many of them ahead would waste memory. So requests are added only to an empty
+            // pipeline, or if its first command waits for the cluster: then later commands can join that run.
             if (_pipeline.IsFirstReplyKnown)
             {
                 break;
@@ -210,8 +218,8 @@ internal sealed class Session
     {
         if (info is null)
         {
-            string unreadable = request.Error ?? Errors.UnknownCommand(request.Arguments);
-            Refuse(request, info, keys: [], unreadable);
+            string unreadableError = request.Error ?? Errors.UnknownCommand(request.Arguments);
+            Refuse(request, info, keys: [], unreadableError);
             return;
         }
 
@@ -228,7 +236,7 @@ internal sealed class Session
             return;
         }
 
-        error = ReadKeys(info, request.Arguments, out string[] keys);
+        error = ConvertKeys(info, request.Arguments, out string[] keys);
         if (error is not null)
         {
             Refuse(request, info, keys, error);
@@ -245,15 +253,15 @@ internal sealed class Session
         }
         else if (info.Kind == CommandKind.Alone)
         {
-            AddAlone(info, request);
+            AddStandaloneCommand(info, request);
         }
         else if (info.Kind == CommandKind.Session)
         {
-            ExecuteHere(info, request.Arguments);
+            ExecuteSessionCommand(info, request.Arguments);
         }
         else
         {
-            AddCommand(info, request, keys);
+            AddDataCommand(info, request, keys);
         }
     }
 
@@ -309,17 +317,17 @@ internal sealed class Session
     private string? CheckSize(in RespRequest request, CommandInfo info)
     {
         // A transaction counts the keys of all its commands, and the watched keys.
-        int keys = info.CountKeys(request.Arguments);
+        int keyCount = info.CountKeys(request.Arguments);
         if (_multi is not null)
         {
-            keys += _watched.Count + _multi.KeyCount;
+            keyCount += _watchedVersions.Count + _multi.KeyCount;
         }
         else if (info.Name == "watch")
         {
-            keys += _watched.Count;
+            keyCount += _watchedVersions.Count;
         }
 
-        if (keys > Command.MaxKeys)
+        if (keyCount > Command.MaxKeys)
         {
             return $"ERR a command or a transaction may have at most {Command.MaxKeys} keys";
         }
@@ -353,9 +361,9 @@ internal sealed class Session
         return !joinsTransaction || _client.TryHoldCommands(HeldBytes + request.SizeBytes);
     }
 
-    // Converts the keys of a command to their stored form. Returns the error, or null. If the token does not allow a
-    // key, the array has only that key, for the audit log.
-    private string? ReadKeys(CommandInfo info, byte[][] arguments, out string[] keys)
+    // Converts the keys of a command to their stored form, which has the prefix of the database. Returns the error, or
+    // null. If the token does not allow a key, the array has only that key, for the audit log.
+    private string? ConvertKeys(CommandInfo info, byte[][] arguments, out string[] keys)
     {
         int count = info.CountKeys(arguments);
         keys = count > 0 ? new string[count] : [];
@@ -395,8 +403,9 @@ internal sealed class Session
 
     private void Refuse(in RespRequest request, CommandInfo? info, string[] keys, string error)
     {
-        // The reader skips a command if there is no memory for it. Only these setup commands can be long enough for
-        // that.
+        // RespReader skips a command if there is no memory for it. If that was a setup command (see Step.IsSetup), the
+        // connection must close, so that the client library sends it again. Only the setup commands with these names
+        // can be long enough to be skipped.
         bool isSkippedSetup = request.SkippedName is "SUBSCRIBE" or "PSUBSCRIBE" or "CLIENT" or "SCRIPT";
         if (isSkippedSetup && Errors.IsTemporary(error))
         {
@@ -407,7 +416,7 @@ internal sealed class Session
         if (_multi is not null && info?.Name == "exec")
         {
             error = $"EXECABORT Transaction discarded because of: {error}";
-            EndTransaction();
+            EndTransactionAndWatch();
         }
 
         byte[] reply = RespWriter.ErrorOf(error);
@@ -430,13 +439,13 @@ internal sealed class Session
 
     private void AddPushCommand(CommandInfo info, RespRequest request)
     {
-        if (_pushes is null)
+        if (_pushCommands is null)
         {
-            _pushes = new PushCommands(_backend, new Mailbox(_serverCommands.Id, _client), Replies);
-            _backend.Pushes.Add(_pushes.Mailbox);
+            _pushCommands = new PushCommands(_backend, new Mailbox(_serverCommands.Id, _client), Replies);
+            _backend.Pushes.Add(_pushCommands.Mailbox);
         }
 
-        PushCommands pushes = _pushes;
+        PushCommands pushes = _pushCommands;
         var step = new Step(info, Command: null, Reply: null, request.SizeBytes, info.Kind)
         {
             Work = () => pushes.ExecuteAsync(info.Name, request.Arguments),
@@ -457,8 +466,9 @@ internal sealed class Session
         _waitsForPipeline = true;
     }
 
-    // Closes the connection, because a client library sends its setup commands again only when it reconnects. The
-    // pipeline has no later command, because the session has waited for this one.
+    // After a temporary error, closes the connection, because a client library sends its setup commands again only when
+    // it reconnects. At the limit of subscribers, closes it too, but the client gets the error first. The pipeline has
+    // no later command, because the session has waited for this one.
     private void OnSetupFailed(string error)
     {
         if (Errors.IsTemporary(error))
@@ -473,9 +483,9 @@ internal sealed class Session
     }
 
     // With CLIENT TRACKING, registers the keys that a command or a transaction reads.
-    private void Track(Command command)
+    private void TrackReadKeys(Command command)
     {
-        if (_pushes?.Tracking is not { } tracking)
+        if (_pushCommands?.Tracking is not { } tracking)
         {
             return;
         }
@@ -491,17 +501,18 @@ internal sealed class Session
         return info is not null && info.Kind != CommandKind.Write;
     }
 
+    // Called for each command of a run, with its reply, while its step is still the first one in the pipeline.
     private void OnRun(Step step, byte[] reply)
     {
         // The session adds nothing behind an EXEC that selects a database, so that EXEC is the last step.
-        if (_selectedByExec is { } database && _pipeline.Count == 1)
+        if (_databaseAfterExec is { } database && _pipeline.Count == 1)
         {
             if (HasTransactionRun(reply))
             {
                 _serverCommands.Database = database;
             }
 
-            _selectedByExec = null;
+            _databaseAfterExec = null;
         }
 
         if (step.Kind is CommandKind.Write or CommandKind.Script)
@@ -510,31 +521,32 @@ internal sealed class Session
         }
 
         // Tracks the keys again, because an earlier write of the same run may have just invalidated them.
-        Track(step.Command!);
+        TrackReadKeys(step.Command!);
     }
 
     // EXEC replies with an array if the transaction has run, and with a null array ("*-1") if a watched key has
-    // changed.
+    // changed. The error ReplyLost also means that it has run.
     private static bool HasTransactionRun(ReadOnlySpan<byte> execReply)
     {
         bool isArray = execReply.StartsWith("*"u8) && !execReply.StartsWith("*-"u8);
         return isArray || Errors.TextOf(execReply) == Errors.ReplyLost;
     }
 
-    private void AddAlone(CommandInfo info, RespRequest request)
+    // Adds a command of the kind Alone, such as SCAN or FLUSHDB. It makes its own calls and is not part of a run.
+    private void AddStandaloneCommand(CommandInfo info, RespRequest request)
     {
         int database = _serverCommands.Database;
         byte[][] arguments = request.Arguments;
-        bool flushesPrefix = info.Name == "flushdb" && database > 0;
+        bool flushesPrefix = info.Name == "flushdb" && database > 0; // database 0 has no prefix for the audit log
         var step = new Step(info, Command: null, Reply: null, request.SizeBytes, info.Kind)
         {
             Keys = flushesPrefix ? [Databases.PrefixOf(database)] : [],
-            Work = () => ExecuteAloneAsync(info.Name, arguments, database),
+            Work = () => ExecuteStandaloneAsync(info.Name, arguments, database),
         };
         _pipeline.Add(step);
     }
 
-    private Task<string?> ExecuteAloneAsync(string name, byte[][] arguments, int database)
+    private Task<string?> ExecuteStandaloneAsync(string name, byte[][] arguments, int database)
     {
         if (Flush.IsFlushCommand(name, arguments))
         {
@@ -549,7 +561,8 @@ internal sealed class Session
         return new KeyScans(_backend, _client, database, Replies).ExecuteAsync(name, arguments);
     }
 
-    private void AddCommand(CommandInfo info, in RespRequest request, string[] keys)
+    // Adds a command that reads, writes or publishes: to the open transaction if there is one, or else to the pipeline.
+    private void AddDataCommand(CommandInfo info, in RespRequest request, string[] keys)
     {
         byte[][] arguments = request.Arguments;
         bool readsValues = info.ReadsValues || IsSetWithGet(info, arguments);
@@ -563,10 +576,11 @@ internal sealed class Session
         if (_multi is null)
         {
             _waitsForPipeline = info.Name == "watch";
-            Track(command);
+            TrackReadKeys(command);
 
-            // WATCH and CLIENT TRACKING report only later changes, so a stale copy would go unnoticed.
-            bool isWatching = _watched.Count > 0;
+            // A client that watches or tracks keys gets strong reads, even on the port for copies. WATCH and CLIENT
+            // TRACKING report only later changes, so the client would not notice a copy that is already stale.
+            bool isWatching = _watchedVersions.Count > 0;
             bool isStrong = !_readsCopies || isWatching || IsTracking;
             _pipeline.Add(new Step(info, command, Reply: null, bytes, info.Kind, isStrong));
         }
@@ -577,7 +591,7 @@ internal sealed class Session
         else
         {
             _multi.Add(command, bytes, info.Kind);
-            AddReply(info, Queued);
+            AddReply(info, QueuedReply);
         }
     }
 
@@ -593,7 +607,7 @@ internal sealed class Session
     }
 
     // Executes a command of the kind Session. Its reply waits in the pipeline behind those of earlier commands.
-    private void ExecuteHere(CommandInfo info, byte[][] arguments)
+    private void ExecuteSessionCommand(CommandInfo info, byte[][] arguments)
     {
         if (info.Name == "exec" && _multi is { IsAborted: false })
         {
@@ -608,7 +622,7 @@ internal sealed class Session
         }
         else if (info.Name == "reset")
         {
-            EndTransaction();
+            EndTransactionAndWatch();
             StopListening();
             _serverCommands.Execute(info.Name, arguments);
         }
@@ -621,7 +635,7 @@ internal sealed class Session
             ExecuteInsideTransaction(info, arguments, _multi);
         }
 
-        Replies.Protocol = _knownReply.Protocol;
+        Replies.Protocol = _knownReply.Protocol; // HELLO or RESET may have changed it
         _client.OnCommand(info, keys: [], _knownReply.Written.Span);
         AddReply(info, _knownReply.Take());
     }
@@ -638,7 +652,7 @@ internal sealed class Session
                 _knownReply.Ok();
                 break;
             case "unwatch":
-                EndTransaction();
+                EndTransactionAndWatch();
                 _knownReply.Ok();
                 break;
             case "ping" when IsResp2Subscriber && arguments.Length <= 2:
@@ -649,7 +663,8 @@ internal sealed class Session
             case "ping" when _backend.Store.HasLostPrimary && !IsSubscribed:
                 _knownReply.Error(Errors.LostPrimary);
                 break;
-            case "hello" when _pushes?.Tracking is { Redirect: 0 } && AsksForResp2(arguments):
+            // The client gets its invalidations itself, without a redirect. That needs RESP3.
+            case "hello" when _pushCommands?.Tracking is { Redirect: 0 } && AsksForResp2(arguments):
                 _knownReply.Error("ERR RESP2 has no invalidations; send CLIENT TRACKING OFF first");
                 break;
             default:
@@ -666,13 +681,13 @@ internal sealed class Session
         {
             case "exec": // only that of an aborted transaction arrives here
                 _knownReply.Error("EXECABORT Transaction discarded because of previous errors.");
-                EndTransaction();
+                EndTransactionAndWatch();
                 break;
             case "multi":
                 _knownReply.Error("ERR MULTI calls can not be nested");
                 break;
             case "discard":
-                EndTransaction();
+                EndTransactionAndWatch();
                 _knownReply.Ok();
                 break;
             default:
@@ -685,20 +700,21 @@ internal sealed class Session
     // of the transaction, until EXEC has run.
     private void QueueServerCommand(CommandInfo info, byte[][] arguments, Multi multi)
     {
-        int selected = _serverCommands.Database;
+        int sessionDatabase = _serverCommands.Database;
         _serverCommands.Database = multi.Database;
         _serverCommands.Execute(info.Name, arguments);
         multi.Database = _serverCommands.Database;
-        _serverCommands.Database = selected;
+        _serverCommands.Database = sessionDatabase;
 
         int bytes = _knownReply.Length + Entry.OverheadBytes;
         multi.Add(InternalCommands.Literal(_knownReply.Take()), bytes, CommandKind.Session);
-        _knownReply.Raw(Queued);
+        _knownReply.Raw(QueuedReply);
     }
 
     private void AddTransaction(CommandInfo exec, Multi multi)
     {
-        // Without the versions of the watched keys, they must count as changed.
+        // If WATCH has failed, the versions of the watched keys are unknown, so the keys must count as changed. EXEC
+        // then replies with a null array.
         if (_hasWatchFailed)
         {
             _knownReply.NullArray();
@@ -708,23 +724,23 @@ internal sealed class Session
         {
             var command = new Command(
                 ["EXEC"u8.ToArray()],
-                Keys: [.. _watched.Keys],
+                Keys: [.. _watchedVersions.Keys],
                 ReadsValues: false,
                 _knownReply.Protocol,
                 Parts: [.. multi.Parts],
-                Versions: [.. _watched.Values]
+                Versions: [.. _watchedVersions.Values]
             );
-            Track(command);
+            TrackReadKeys(command);
             int bytes = multi.SizeBytes + _watchedBytes + Entry.OverheadBytes;
             _pipeline.Add(new Step(exec, command, Reply: null, bytes, multi.Kind));
             if (multi.Database != _serverCommands.Database)
             {
-                _selectedByExec = multi.Database;
+                _databaseAfterExec = multi.Database;
                 _waitsForPipeline = true;
             }
         }
 
-        EndTransaction();
+        EndTransactionAndWatch();
     }
 
     private void AddReply(CommandInfo? info, byte[] reply) =>
@@ -740,17 +756,17 @@ internal sealed class Session
 
         foreach ((string key, LogPosition version) in versions)
         {
-            if (_watched.TryAdd(key, version))
+            if (_watchedVersions.TryAdd(key, version))
             {
                 _watchedBytes += SizeOfKey(key);
             }
         }
     }
 
-    private void EndTransaction()
+    private void EndTransactionAndWatch()
     {
-        _watched.Clear();
-        _watched.TrimExcess();
+        _watchedVersions.Clear();
+        _watchedVersions.TrimExcess();
         _watchedBytes = 0;
         _hasWatchFailed = false;
         _multi = null;
@@ -775,6 +791,7 @@ internal sealed class Session
 
         public required int Database { get; set; }
 
+        // Decides where the transaction runs. Even one that only reads runs at the primary.
         public CommandKind Kind { get; private set; } = CommandKind.ReadAtPrimary;
 
         public bool IsAborted { get; private set; }
