@@ -14,7 +14,7 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     public static readonly TimeSpan EjectionTime = TimeSpan.FromSeconds(1);
 
     /// <summary>The time for which a stopped node is ejected. By then it has left the membership.</summary>
-    public static readonly TimeSpan GoneTime = TimeSpan.FromSeconds(5);
+    public static readonly TimeSpan StoppedNodeEjectionTime = TimeSpan.FromSeconds(5);
 
     /// <summary>The timeout of a read, after which another node is tried.</summary>
     public static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(1.5);
@@ -27,7 +27,7 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     /// After this time such a list is accepted, because it means that the entire cluster has restarted and counts its
     /// versions anew.
     /// </summary>
-    public static readonly TimeSpan OldListTime = TimeSpan.FromSeconds(3);
+    public static readonly TimeSpan LateReplyWindow = TimeSpan.FromSeconds(3);
 
     private static readonly TimeSpan SilenceBeforeNotReady = TimeSpan.FromSeconds(3);
 
@@ -124,7 +124,7 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     /// <summary>Ejects a node that did not reply, or that has stopped.</summary>
     public void Eject(ClusterNode node, bool isGone = false)
     {
-        TimeSpan duration = isGone ? GoneTime : EjectionTime;
+        TimeSpan duration = isGone ? StoppedNodeEjectionTime : EjectionTime;
         long durationInTimestampUnits = (long)(duration.TotalSeconds * time.TimestampFrequency);
         node.EjectUntil(time.GetTimestamp() + durationInTimestampUnits);
     }
@@ -167,7 +167,7 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
                 return true;
             }
 
-            bool isLateReply = list.Version < _membershipVersion && TimeSinceUpdate < OldListTime;
+            bool isLateReply = list.Version < _membershipVersion && TimeSinceUpdate < LateReplyWindow;
             if (isLateReply)
             {
                 return true;

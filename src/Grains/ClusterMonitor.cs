@@ -63,7 +63,7 @@ internal sealed partial class ClusterMonitor(
         // The primary holds every replicated key, so its count is the cluster's. It is 0 if no primary answered.
         long clusterKeyCount = nodes.Max(static node => node.Stats is { Role: NodeRole.Primary } primary ? primary.Keys : 0);
         long heldKeyCountOfAllNodes = nodes.Sum(static node => node.Stats?.Keys ?? 0);
-        RankHolders[] ranks = HotKeyRanking.Rank(holderCounts, clusterKeyCount, heldKeyCountOfAllNodes);
+        RankHolders[] ranks = HotKeyRanking.AverageHoldersByRank(holderCounts, clusterKeyCount, heldKeyCountOfAllNodes);
         return new HotKeys(self.Name, processes.Sum(static process => process.KeyReads), hotKeys, ranks);
     }
 
@@ -72,7 +72,7 @@ internal sealed partial class ClusterMonitor(
     {
         PingReply state = await self.PingAsync(write: false);
         ProcessStats stats = requestStats.Read(withHotKeys) with { Name = self.Name };
-        GatewayReport[] reports = Gateways.Current();
+        GatewayReport[] reports = Gateways.DropOldAndGetRecent();
         IEnumerable<GatewayReport> gateways = withHotKeys
             ? GatewayReports.LimitKeys(reports)
             : reports.Select(GatewayReports.WithoutKeys);

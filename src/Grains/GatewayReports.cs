@@ -26,7 +26,7 @@ internal sealed class GatewayReports(TimeProvider time)
     /// <summary>Stores a report, which replaces the gateway's earlier one.</summary>
     public void Add(Guid id, ProcessStats stats)
     {
-        if (_reports.ContainsKey(id) || Current().Length < MaxGateways)
+        if (_reports.ContainsKey(id) || DropOldAndGetRecent().Length < MaxGateways)
         {
             _reports[id] = new StoredReport(stats, time.GetTimestamp());
         }
@@ -54,7 +54,7 @@ internal sealed class GatewayReports(TimeProvider time)
         };
 
     /// <summary>Returns the reports that are recent enough, and drops the others.</summary>
-    public GatewayReport[] Current()
+    public GatewayReport[] DropOldAndGetRecent()
     {
         foreach ((Guid id, StoredReport report) in _reports)
         {

@@ -97,7 +97,7 @@ internal static class BackupFile
                 throw new InvalidDataException($"another release wrote it (format {format}, this one reads {Format})");
             }
 
-            string clusterId = RowFormat.Text(ReadBytes(ReadLength()));
+            string clusterId = RowFormat.DecodeText(ReadBytes(ReadLength()));
             byte[] summary = ReadBytes(ReadLength());
             byte[] epochs = ReadBytes(ReadLength());
             try
@@ -144,8 +144,8 @@ internal static class BackupFile
             _lastKey = key;
             try
             {
-                long tombstoneTicks = RowFormat.ReadHeader(keyLength, row).TombstoneTicks ?? 0;
-                Entry entry = RowFormat.ReadEntry(RowFormat.Text(key), row);
+                long tombstoneTicks = RowFormat.ReadRowHeader(keyLength, row).TombstoneTicks ?? 0;
+                Entry entry = RowFormat.ReadEntry(RowFormat.DecodeText(key), row);
                 return new DatedEntry(entry, new DateTimeOffset(tombstoneTicks, TimeSpan.Zero));
             }
             catch (ArgumentException e)

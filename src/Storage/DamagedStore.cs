@@ -77,16 +77,16 @@ internal sealed class DamagedStore : IDisposable
         using var rows = new ReadableRows(_db, ColumnFamily.Changes, firstKey);
         while (rows.MoveNext())
         {
-            yield return ReadVersion(rows.Key);
+            yield return ParseIndexKey(rows.Key);
         }
     }
 
     /// <summary>Returns the entry's key and version that a row of the change index names.</summary>
-    public KeyVersion ReadVersion(ReadOnlySpan<byte> indexKey)
+    public KeyVersion ParseIndexKey(ReadOnlySpan<byte> indexKey)
     {
         var reader = new RowReader(indexKey);
         long sequence = reader.Long();
-        string key = RowFormat.Text(reader.Rest);
+        string key = RowFormat.DecodeText(reader.Rest);
 
         // The index has only the sequence. The epoch is 0 if the epoch history does not cover that sequence.
         LogPosition version = State.Epochs.PositionAt(sequence) ?? new LogPosition(0, sequence);
@@ -100,7 +100,7 @@ internal sealed class DamagedStore : IDisposable
     {
         try
         {
-            byte[] key = RowFormat.Key(wanted.Key);
+            byte[] key = RowFormat.EncodeKey(wanted.Key);
             byte[]? row = _db.Get(ColumnFamily.Entries, key);
             Entry? applied = row is null ? null : ReadRow(key, row)?.Entry;
             if (wanted.Matches(applied))
@@ -124,10 +124,10 @@ internal sealed class DamagedStore : IDisposable
     {
         try
         {
-            StoredEntry stored = RowFormat.Read(RowFormat.Text(key), row);
+            EntryOrHead stored = RowFormat.Read(RowFormat.DecodeText(key), row);
             Entry? entry = stored.Head is { } head ? ReadWithValue(key, head) : stored.Entry;
 
-            long ticks = RowFormat.ReadHeader(key.Length, row).TombstoneTicks ?? 0;
+            long ticks = RowFormat.ReadRowHeader(key.Length, row).TombstoneTicks ?? 0;
             return entry is null ? null : new DatedEntry(entry, new DateTimeOffset(ticks, TimeSpan.Zero));
         }
         catch (Exception e) when (RowFormat.IsDamage(e))

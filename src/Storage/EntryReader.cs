@@ -49,7 +49,7 @@ internal sealed class EntryReader : IDisposable
     public ValueTask<Entry?> ReadAsync(string key) =>
         _cache.TryGet(key, out Entry? entry)
             ? new ValueTask<Entry?>(entry)
-            : ReadEngineAsync(ColumnFamily.Entries, key);
+            : ReadFromEngineAsync(ColumnFamily.Entries, key);
 
     /// <summary>
     /// Reads an entry without waiting. Returns false if that needs a read thread, or if the store is closing. If the
@@ -181,13 +181,13 @@ internal sealed class EntryReader : IDisposable
         {
             using Snapshot snapshot = _engine.Snapshot();
             EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot);
-            var rows = new StoredEntry[keys.Count];
+            var rows = new EntryOrHead[keys.Count];
             void ReadRow(int i)
             {
                 string key = keys[i];
                 rows[i] = _engine.Get(
                     ColumnFamily.Entries,
-                    RowFormat.Key(key),
+                    RowFormat.EncodeKey(key),
                     row => RowFormat.Read(key, row),
                     options
                 );
@@ -211,7 +211,7 @@ internal sealed class EntryReader : IDisposable
                 }
             }
 
-            void ReadEntry(int i) => entries[i] = _entryRows.Read(keys[i], RowFormat.Key(keys[i]), options);
+            void ReadEntry(int i) => entries[i] = _entryRows.Read(keys[i], RowFormat.EncodeKey(keys[i]), options);
             await ReadInParallelAsync(_entryReads, EntryReadThreads, [.. leftForThreads], ReadEntry);
             return new ManyEntries(entries);
         }
@@ -249,7 +249,7 @@ internal sealed class EntryReader : IDisposable
         return _getState().CompactedThrough <= appliedAtStart ? new ManyEntries(entries) : null;
     }
 
-    private static long SizeBytes(StoredEntry row) => row.Entry?.SizeBytes ?? SizeBytes(row.Head);
+    private static long SizeBytes(EntryOrHead row) => row.Entry?.SizeBytes ?? SizeBytes(row.Head);
 
     // The size of the head's entry, including its value.
     private static long SizeBytes(EntryHead? head) => head is null ? 0 : head.SizeBytes + (long)head.ValueBytes;
@@ -284,7 +284,7 @@ internal sealed class EntryReader : IDisposable
     }
 
     private EntryHead? ReadHeadFromDisk(string key) =>
-        _engine.Get(ColumnFamily.Entries, RowFormat.Key(key), row => RowFormat.ReadHead(key, row));
+        _engine.Get(ColumnFamily.Entries, RowFormat.EncodeKey(key), row => RowFormat.ReadEntryWithoutValue(key, row));
 
     public void Dispose()
     {
@@ -318,7 +318,7 @@ internal sealed class EntryReader : IDisposable
     }
 
     /// <summary>Reads an entry or a local-only entry from the engine, without looking in the cache.</summary>
-    public ValueTask<Entry?> ReadEngineAsync(ColumnFamily family, string key)
+    public ValueTask<Entry?> ReadFromEngineAsync(ColumnFamily family, string key)
     {
         ArgumentNullException.ThrowIfNull(key);
         try
@@ -374,7 +374,7 @@ internal sealed class EntryReader : IDisposable
         try
         {
             ReadOnlySpan<byte> encodedKey = rented.AsSpan(0, Encoding.UTF8.GetBytes(key, rented));
-            return _engine.TryGetFromMemory(ColumnFamily.Entries, encodedKey, row => RowFormat.ReadHead(key, row), out head);
+            return _engine.TryGetFromMemory(ColumnFamily.Entries, encodedKey, row => RowFormat.ReadEntryWithoutValue(key, row), out head);
         }
         finally
         {
@@ -385,7 +385,7 @@ internal sealed class EntryReader : IDisposable
     private Entry? ReadFromDisk(ColumnFamily family, string key)
     {
         int generation = _cache.GenerationOf(key);
-        byte[] encodedKey = RowFormat.Key(key);
+        byte[] encodedKey = RowFormat.EncodeKey(key);
         Entry? entry =
             family == ColumnFamily.Entries
                 ? _entryRows.Read(key, encodedKey)

@@ -39,7 +39,7 @@ internal sealed class EntryRows(Engine engine)
     /// <summary>Returns the entry of a row that was read in the snapshot of <paramref name="options"/>.</summary>
     public Entry Read(string key, ReadOnlySpan<byte> encodedKey, ReadOnlySpan<byte> row, EngineReadOptions options)
     {
-        StoredEntry stored = RowFormat.Read(key, row);
+        EntryOrHead stored = RowFormat.Read(key, row);
         if (stored.Entry is not null)
         {
             return stored.Entry;
@@ -61,7 +61,7 @@ internal sealed class EntryRows(Engine engine)
             family,
             encodedKey,
             row => ReadEntryOrHead(maxValueBytes, key, row),
-            out StoredEntry stored
+            out EntryOrHead stored
         );
         entry = stored.Entry;
 
@@ -97,11 +97,11 @@ internal sealed class EntryRows(Engine engine)
 
     // Returns only the head if the row is longer than `maxValueBytes`, so that the value is not copied. Only local-only
     // entries have such long rows, because their values never get a row of their own.
-    private static StoredEntry ReadEntryOrHead(int maxValueBytes, string key, ReadOnlySpan<byte> row)
+    private static EntryOrHead ReadEntryOrHead(int maxValueBytes, string key, ReadOnlySpan<byte> row)
     {
         if (row.Length > maxValueBytes)
         {
-            return new StoredEntry(Entry: null, RowFormat.ReadHead(key, row));
+            return new EntryOrHead(Entry: null, RowFormat.ReadEntryWithoutValue(key, row));
         }
 
         return RowFormat.Read(key, row);
@@ -110,7 +110,7 @@ internal sealed class EntryRows(Engine engine)
     // Returns false if the entry has a separate value, and the row of that value is missing or has another version.
     private bool TryRead(string key, ReadOnlySpan<byte> encodedKey, EngineReadOptions? options, out Entry? entry)
     {
-        StoredEntry stored = engine.Get(ColumnFamily.Entries, encodedKey, row => RowFormat.Read(key, row), options);
+        EntryOrHead stored = engine.Get(ColumnFamily.Entries, encodedKey, row => RowFormat.Read(key, row), options);
         if (stored.Head is null)
         {
             entry = stored.Entry;

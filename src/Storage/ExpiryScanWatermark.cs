@@ -30,7 +30,7 @@ internal sealed class ExpiryScanWatermark
     /// <summary>
     /// Notes that the batch of the last <see cref="Lower"/> is visible, or has failed. Writer thread only.
     /// </summary>
-    public void Written()
+    public void EndWrite()
     {
         lock (_lock)
         {
@@ -39,7 +39,7 @@ internal sealed class ExpiryScanWatermark
     }
 
     /// <summary>Returns the time where a scan begins. Call this before you take the snapshot.</summary>
-    public long Begin()
+    public long BeginScan()
     {
         lock (_lock)
         {

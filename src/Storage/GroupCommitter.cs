@@ -10,10 +10,10 @@ internal enum CompletionPoint
     /// <summary>
     /// After an fsync of RocksDB's write-ahead log (WAL) that includes the operation. Many operations share one fsync.
     /// </summary>
-    Synced = 0,
+    Fsynced = 0,
 
     /// <summary>
-    /// As soon as it is written, without an fsync. For writes that a crash may undo. All earlier <see cref="Synced"/>
+    /// As soon as it is written, without an fsync. For writes that a crash may undo. All earlier <see cref="Fsynced"/>
     /// operations are on disk by then. A crash cuts off only the end of the WAL, so it undoes none of those.
     /// </summary>
     Written = 1,
@@ -151,7 +151,7 @@ internal sealed class GroupCommitter : IDisposable
     {
         lock (_queue)
         {
-            return _queue.TryPeek(out Operation? next) && next.Completion == CompletionPoint.Synced;
+            return _queue.TryPeek(out Operation? next) && next.Completion == CompletionPoint.Fsynced;
         }
     }
 
@@ -162,7 +162,7 @@ internal sealed class GroupCommitter : IDisposable
             ThrowIfFailed();
             long sequenceBefore = _engine.Sequence;
             operation.Run(_writer);
-            if (operation.Completion == CompletionPoint.Synced && MustWaitForFsync(sequenceBefore))
+            if (operation.Completion == CompletionPoint.Fsynced && MustWaitForFsync(sequenceBefore))
             {
                 _awaitingFsync.Add(operation);
                 return;
@@ -226,7 +226,7 @@ internal sealed class GroupCommitter : IDisposable
         long startedAt = _time.GetTimestamp();
         _engine.FsyncWal();
         _instruments.OnLogSynced(_time.GetElapsedTime(startedAt));
-        _directory.MarkSynced(sequence);
+        _directory.RecordFsynced(sequence);
         _fsyncedEngineSequence = sequence;
     }
 

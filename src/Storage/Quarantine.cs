@@ -319,7 +319,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     {
         try
         {
-            return RowFormat.ReadEntry(RowFormat.Text(rows.Key), rows.Row);
+            return RowFormat.ReadEntry(RowFormat.DecodeText(rows.Key), rows.Row);
         }
         catch (Exception e) when (RowFormat.IsDamage(e))
         {

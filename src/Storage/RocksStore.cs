@@ -258,26 +258,26 @@ public sealed partial class RocksStore : IStore, IQuarantine
     public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary)
     {
         ArgumentNullException.ThrowIfNull(view);
-        return new(_committer.RunAsync(CompletionPoint.Synced, writer => writer.Adopt(view, asPrimary)));
+        return new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.Adopt(view, asPrimary)));
     }
 
     /// <inheritdoc/>
     public ValueTask ForgetViewAsync(long epoch, Guid cluster) =>
-        new(_committer.RunAsync(CompletionPoint.Synced, writer => writer.ForgetView(epoch, cluster)));
+        new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.ForgetView(epoch, cluster)));
 
     /// <inheritdoc/>
     public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch)
     {
         ArgumentNullException.ThrowIfNull(batch);
         ArgumentOutOfRangeException.ThrowIfZero(batch.Entries.Length);
-        return new(_committer.RunAsync(CompletionPoint.Synced, writer => writer.Append(epoch, batch)));
+        return new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.Append(epoch, batch)));
     }
 
     /// <inheritdoc/>
     public ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end)
     {
         ArgumentNullException.ThrowIfNull(epochs);
-        return new(_committer.RunAsync(CompletionPoint.Synced, writer => writer.Align(epoch, epochs, end)));
+        return new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.Align(epoch, epochs, end)));
     }
 
     /// <inheritdoc/>
@@ -288,7 +288,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     public ValueTask RememberCandidateAsync(long epoch, MasterId candidate)
     {
         ArgumentNullException.ThrowIfNull(candidate);
-        return new(_committer.RunAsync(CompletionPoint.Synced, writer => writer.RememberCandidate(epoch, candidate)));
+        return new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.RememberCandidate(epoch, candidate)));
     }
 
     /// <inheritdoc/>
@@ -300,7 +300,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
             throw new ArgumentOutOfRangeException(nameof(kind), kind, "not a kind that can be started");
         }
 
-        return new(_committer.RunAsync(CompletionPoint.Synced, writer => writer.StartSync(epoch, kind, history)));
+        return new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.StartSync(epoch, kind, history)));
     }
 
     /// <inheritdoc/>
@@ -319,7 +319,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     public ValueTask<bool> WriteChangesAsync(long epoch, ChangePage page)
     {
         ArgumentNullException.ThrowIfNull(page);
-        CompletionPoint completion = page.IsComplete ? CompletionPoint.Synced : CompletionPoint.Written;
+        CompletionPoint completion = page.IsComplete ? CompletionPoint.Fsynced : CompletionPoint.Written;
         return new(_committer.RunAsync(completion, writer => writer.WriteChanges(epoch, page)));
     }
 
@@ -327,14 +327,14 @@ public sealed partial class RocksStore : IStore, IQuarantine
     public ValueTask<WriteOutcome> PutLocalOnlyAsync(Entry entry, long maxBytes = long.MaxValue)
     {
         ArgumentNullException.ThrowIfNull(entry);
-        return new(_committer.RunAsync(CompletionPoint.Synced, writer => writer.PutLocal(entry, maxBytes)));
+        return new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.PutLocal(entry, maxBytes)));
     }
 
     /// <inheritdoc/>
     public ValueTask<bool> DeleteLocalOnlyAsync(string key)
     {
         ArgumentNullException.ThrowIfNull(key);
-        return new(_committer.RunAsync(CompletionPoint.Synced, writer => writer.DeleteLocal(key)));
+        return new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.DeleteLocal(key)));
     }
 
     /// <inheritdoc/>
@@ -345,7 +345,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
 
     /// <inheritdoc/>
     public ValueTask<Entry?> ReadLocalOnlyAsync(string key) =>
-        State.LocalEntries == 0 ? default : _reader.ReadEngineAsync(ColumnFamily.Local, key);
+        State.LocalEntries == 0 ? default : _reader.ReadFromEngineAsync(ColumnFamily.Local, key);
 
     /// <inheritdoc/>
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>
@@ -459,7 +459,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     {
         // A learner's sync replaces rows, so the writer refuses the purge if one starts meanwhile. The number of syncs
         // is read before State, so that the writer notices every sync that starts after State was read.
-        long syncsBeforeScan = _writer.LearnerSyncs;
+        long syncsBeforeScan = _writer.StartedLearnerSyncs;
         if (State.NextPurge is not { } purge)
         {
             return false;

@@ -21,7 +21,7 @@ internal sealed class RowBatch : IDisposable
 
     // The new header of each key that this batch changes; null for a removed key. It is needed because the engine shows
     // the changes only after the batch is written.
-    private readonly Dictionary<string, StoredRow?> _changedHeaders;
+    private readonly Dictionary<string, RowHeader?> _changedHeaders;
 
     // The amounts that this batch adds to the counts and to the digest in the store's state.
     private long _entriesDelta;
@@ -33,10 +33,10 @@ internal sealed class RowBatch : IDisposable
 
     /// <param name="engine">The engine that the batch is written to.</param>
     /// <param name="reusedHeaders">
-    /// A dictionary from <see cref="NewTable"/>, which this clears. Consecutive batches share one, because it can grow
+    /// A dictionary from <see cref="NewHeaderDictionary"/>, which this clears. Consecutive batches share one, because it can grow
     /// large.
     /// </param>
-    public RowBatch(Engine engine, Dictionary<string, StoredRow?> reusedHeaders)
+    public RowBatch(Engine engine, Dictionary<string, RowHeader?> reusedHeaders)
     {
         _engine = engine;
         _changedHeaders = reusedHeaders;
@@ -44,7 +44,7 @@ internal sealed class RowBatch : IDisposable
     }
 
     /// <summary>Creates the dictionary in which a batch notes the headers of the keys that it changes.</summary>
-    public static Dictionary<string, StoredRow?> NewTable() => new(StringComparer.Ordinal);
+    public static Dictionary<string, RowHeader?> NewHeaderDictionary() => new(StringComparer.Ordinal);
 
     /// <summary>The total size in bytes of the keys and rows that were added so far.</summary>
     public long Bytes { get; private set; }
@@ -92,11 +92,11 @@ internal sealed class RowBatch : IDisposable
 
         // One field of the entry row, the mark, holds the time of a tombstone or the hash of a value.
         long mark = entry.IsTombstone ? orderedAtTicks : hash;
-        Put(ColumnFamily.Entries, _keyBuffer, RowFormat.Entry(_rowBuffer.Clear(), entry, mark, hasSeparateValue).Written);
+        Put(ColumnFamily.Entries, _keyBuffer, RowFormat.AppendEntryRow(_rowBuffer.Clear(), entry, mark, hasSeparateValue).Written);
         long liveBytes = entry.Value is null ? 0 : _keyBuffer.Written.Length + entry.Value.Length;
         if (hasSeparateValue)
         {
-            Put(ColumnFamily.Values, _keyBuffer, RowFormat.Value(_rowBuffer, entry).Written);
+            Put(ColumnFamily.Values, _keyBuffer, RowFormat.BuildValueRow(_rowBuffer, entry).Written);
         }
 
         if (entry.IsTombstone)
@@ -115,7 +115,7 @@ internal sealed class RowBatch : IDisposable
             EarliestExpiry = Math.Min(EarliestExpiry, expiresAtTicks);
         }
 
-        _changedHeaders[entry.Key] = new StoredRow(
+        _changedHeaders[entry.Key] = new RowHeader(
             entry.Version,
             entry.IsTombstone ? orderedAtTicks : null,
             expiry,
@@ -134,11 +134,11 @@ internal sealed class RowBatch : IDisposable
     }
 
     /// <summary>Returns the header of a key's row after this batch, or <see langword="null"/>.</summary>
-    public StoredRow? Find(string key) => FindExisting(key, ExistingRow.Unknown);
+    public RowHeader? Find(string key) => FindExisting(key, ExistingRow.Unknown);
 
     /// <summary>Stores a batch of the replicated log that is persisted but not yet applied.</summary>
     public void PutPending(Batch batch) =>
-        Put(ColumnFamily.Pending, RowFormat.PendingKey(_keyBuffer, batch.Last), RowFormat.Batch(_rowBuffer, batch).Written);
+        Put(ColumnFamily.Pending, RowFormat.PendingKey(_keyBuffer, batch.Last), RowFormat.BuildPendingRow(_rowBuffer, batch).Written);
 
     public void DeletePending(Batch batch) => Delete(ColumnFamily.Pending, RowFormat.PendingKey(_keyBuffer, batch.Last));
 
@@ -147,7 +147,7 @@ internal sealed class RowBatch : IDisposable
     {
         _keyBuffer.Clear().Tail(entry.Key);
         long hash = EntryHash.Of(_keyBuffer.Written, entry);
-        Put(ColumnFamily.Local, _keyBuffer, RowFormat.Entry(_rowBuffer.Clear(), entry, hash).Written);
+        Put(ColumnFamily.Local, _keyBuffer, RowFormat.AppendEntryRow(_rowBuffer.Clear(), entry, hash).Written);
     }
 
     public void DeleteLocal(string key) => Delete(ColumnFamily.Local, _keyBuffer.Clear().Tail(key));
@@ -173,7 +173,7 @@ internal sealed class RowBatch : IDisposable
         long[] sequences = new long[_changedHeaders.Count];
         string[] keys = new string[_changedHeaders.Count];
         int count = 0;
-        foreach ((string key, StoredRow? header) in _changedHeaders)
+        foreach ((string key, RowHeader? header) in _changedHeaders)
         {
             if (header is { } changed)
             {
@@ -191,7 +191,7 @@ internal sealed class RowBatch : IDisposable
             ReadOnlySpan<byte> size = [];
             if (InternalKeys.IsInternal(keys[i]))
             {
-                StoredRow header = _changedHeaders[keys[i]]!.Value;
+                RowHeader header = _changedHeaders[keys[i]]!.Value;
                 size = _rowBuffer.Clear().Int((int)header.LiveBytes).Written;
             }
 
@@ -253,9 +253,9 @@ internal sealed class RowBatch : IDisposable
         }
     }
 
-    private StoredRow? FindExisting(string key, ExistingRow existing)
+    private RowHeader? FindExisting(string key, ExistingRow existing)
     {
-        if (_changedHeaders.TryGetValue(key, out StoredRow? changed))
+        if (_changedHeaders.TryGetValue(key, out RowHeader? changed))
         {
             return changed;
         }
@@ -265,8 +265,8 @@ internal sealed class RowBatch : IDisposable
             return existing.Header;
         }
 
-        byte[] encodedKey = RowFormat.Key(key);
-        return _engine.Get<StoredRow?>(ColumnFamily.Entries, encodedKey, row => RowFormat.ReadHeader(encodedKey.Length, row));
+        byte[] encodedKey = RowFormat.EncodeKey(key);
+        return _engine.Get<RowHeader?>(ColumnFamily.Entries, encodedKey, row => RowFormat.ReadRowHeader(encodedKey.Length, row));
     }
 
     private void Put(ColumnFamily family, RowWriter key, ReadOnlySpan<byte> row)
@@ -284,7 +284,7 @@ internal sealed class RowBatch : IDisposable
 
 /// <summary>The existing row of a key, as far as the caller knows it: not read, none, or its header.</summary>
 [StructLayout(LayoutKind.Auto)]
-internal readonly record struct ExistingRow(bool IsKnown, StoredRow? Header)
+internal readonly record struct ExistingRow(bool IsKnown, RowHeader? Header)
 {
     /// <summary>The caller has not read the row. This is the default value.</summary>
     public static ExistingRow Unknown => default;
@@ -292,5 +292,5 @@ internal readonly record struct ExistingRow(bool IsKnown, StoredRow? Header)
     /// <summary>The caller knows that the key has no row.</summary>
     public static ExistingRow None => new(IsKnown: true, Header: null);
 
-    public static ExistingRow Entry(StoredRow header) => new(IsKnown: true, header);
+    public static ExistingRow Entry(RowHeader header) => new(IsKnown: true, header);
 }

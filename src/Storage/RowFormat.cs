@@ -18,7 +18,7 @@ namespace Diststore.Storage;
 /// <param name="LiveBytes">The size of key and value in bytes; 0 for a tombstone.</param>
 /// <param name="HasSeparateValue">True if the value has a row of its own.</param>
 /// <param name="Hash">The <see cref="EntryHash"/> of the entry; 0 for a tombstone.</param>
-internal readonly record struct StoredRow(
+internal readonly record struct RowHeader(
     LogPosition Version,
     long? TombstoneTicks,
     long? ExpiryTicks,
@@ -28,7 +28,7 @@ internal readonly record struct StoredRow(
 );
 
 /// <summary>A parsed entry row: the entry, or only its head if the value has a row of its own.</summary>
-internal readonly record struct StoredEntry(Entry? Entry, EntryHead? Head);
+internal readonly record struct EntryOrHead(Entry? Entry, EntryHead? Head);
 
 /// <summary>
 /// The row formats of RocksDB's column families, listed as "family: key of the row → content of the row". A new field
@@ -62,9 +62,9 @@ internal static class RowFormat
     /// </summary>
     public const int MaxInlineBytes = 1024;
 
-    public static byte[] Key(string key) => Encoding.UTF8.GetBytes(key);
+    public static byte[] EncodeKey(string key) => Encoding.UTF8.GetBytes(key);
 
-    public static string Text(ReadOnlySpan<byte> key) => Encoding.UTF8.GetString(key);
+    public static string DecodeText(ReadOnlySpan<byte> key) => Encoding.UTF8.GetString(key);
 
     /// <summary>Returns the size of an entry's key and value in bytes; 0 for a tombstone.</summary>
     public static long LiveBytes(Entry entry) =>
@@ -90,7 +90,7 @@ internal static class RowFormat
     public static bool HasSeparateValue(Entry entry) => entry.Value?.Length > MaxInlineBytes;
 
     /// <summary>Appends an entry row.</summary>
-    public static RowWriter Entry(RowWriter to, Entry entry, long mark, bool separateValue = false)
+    public static RowWriter AppendEntryRow(RowWriter to, Entry entry, long mark, bool separateValue = false)
     {
         int flags =
             (entry.IsTombstone ? TombstoneFlag : 0)
@@ -107,7 +107,7 @@ internal static class RowFormat
     }
 
     /// <summary>Builds the row of a separate value.</summary>
-    public static RowWriter Value(RowWriter to, Entry entry) => to.Clear().Position(entry.Version).Bytes(entry.Value);
+    public static RowWriter BuildValueRow(RowWriter to, Entry entry) => to.Clear().Position(entry.Version).Bytes(entry.Value);
 
     /// <summary>
     /// Returns the value in the row of a separate value; <see langword="null"/> if that row belongs to another version.
@@ -123,26 +123,26 @@ internal static class RowFormat
         Read(key, row).Entry ?? throw new ArgumentOutOfRangeException(nameof(row), "the row lacks its value");
 
     /// <summary>Parses an entry row. If the value has a row of its own, the result has only the entry's head.</summary>
-    public static StoredEntry Read(string key, ReadOnlySpan<byte> row)
+    public static EntryOrHead Read(string key, ReadOnlySpan<byte> row)
     {
         var fields = new Fields(row);
         if (fields.IsValueSeparate)
         {
-            return new StoredEntry(Entry: null, fields.Head(key));
+            return new EntryOrHead(Entry: null, fields.Head(key));
         }
 
         byte[]? value = fields.IsTombstone ? null : fields.Value.ToArray();
         var entry = new Entry(key, value, fields.ContentType, fields.Version, fields.ExpiresAt);
-        return new StoredEntry(entry, Head: null);
+        return new EntryOrHead(entry, Head: null);
     }
 
     /// <summary>Parses an entry row into the entry without its value, for listings and conditions.</summary>
-    public static EntryHead ReadHead(string key, ReadOnlySpan<byte> row) => new Fields(row).Head(key);
+    public static EntryHead ReadEntryWithoutValue(string key, ReadOnlySpan<byte> row) => new Fields(row).Head(key);
 
     public static bool IsTombstone(ReadOnlySpan<byte> row) => (row[VersionBytes] & TombstoneFlag) != 0;
 
     /// <summary>Returns the mark of an entry row: the time of a tombstone, or the hash of any other entry.</summary>
-    public static long Mark(ReadOnlySpan<byte> row) => new RowReader(row[(VersionBytes + FlagsBytes)..]).Long();
+    public static long ReadMark(ReadOnlySpan<byte> row) => new RowReader(row[(VersionBytes + FlagsBytes)..]).Long();
 
     /// <summary>Returns true if the value of an entry row has a row of its own.</summary>
     public static bool HasSeparateValue(ReadOnlySpan<byte> row) => (row[VersionBytes] & SeparateValueFlag) != 0;
@@ -180,7 +180,7 @@ internal static class RowFormat
     /// <summary>
     /// Parses the fields of an entry row that a writer needs to replace or remove the entry. Copies nothing.
     /// </summary>
-    public static StoredRow ReadHeader(int keyLength, ReadOnlySpan<byte> row)
+    public static RowHeader ReadRowHeader(int keyLength, ReadOnlySpan<byte> row)
     {
         var reader = new RowReader(row);
         LogPosition version = reader.Position();
@@ -189,23 +189,23 @@ internal static class RowFormat
         long? expiry = (flags & ExpiresFlag) != 0 ? reader.Long() : null;
         if ((flags & TombstoneFlag) != 0)
         {
-            return new StoredRow(version, TombstoneTicks: mark, ExpiryTicks: null, LiveBytes: 0);
+            return new RowHeader(version, TombstoneTicks: mark, ExpiryTicks: null, LiveBytes: 0);
         }
 
         reader.TextBytes(); // skips the media type
         bool separateValue = (flags & SeparateValueFlag) != 0;
         int valueLength = separateValue ? reader.Int() : reader.Rest.Length;
-        return new StoredRow(version, TombstoneTicks: null, expiry, keyLength + valueLength, separateValue, Hash: mark);
+        return new RowHeader(version, TombstoneTicks: null, expiry, keyLength + valueLength, separateValue, Hash: mark);
     }
 
     /// <summary>Builds the row of a pending batch.</summary>
-    public static RowWriter Batch(RowWriter to, Batch batch)
+    public static RowWriter BuildPendingRow(RowWriter to, Batch batch)
     {
         to.Clear().Position(batch.Before).Long(batch.OrderedAt.UtcTicks).Int(batch.Entries.Length);
         foreach (Entry entry in batch.Entries)
         {
             to.Text(entry.Key).Int(EntryRowLength(entry));
-            Entry(to, entry, mark: 0);
+            AppendEntryRow(to, entry, mark: 0);
         }
 
         return to;

@@ -172,8 +172,8 @@ internal sealed class StoreBackup(Engine engine, EntryRows entryRows, ReadThread
                 return false;
             }
 
-            Entry entry = entryRows.Read(RowFormat.Text(rows.Key), rows.Key, rows.Row, options);
-            RowFormat.Entry(row.Clear(), entry, RowFormat.Mark(rows.Row));
+            Entry entry = entryRows.Read(RowFormat.DecodeText(rows.Key), rows.Key, rows.Row, options);
+            RowFormat.AppendEntryRow(row.Clear(), entry, RowFormat.ReadMark(rows.Row));
             BackupFile.WriteEntry(chunk, rows.Key, row.Written);
             rows.Next();
         }

@@ -19,7 +19,7 @@ internal sealed class StoreBuilder : IDisposable
     private readonly DataDirectory _directory;
     private readonly RocksDb _db;
     private readonly Engine _engine;
-    private readonly Dictionary<string, StoredRow?> _reusedHeaders = RowBatch.NewTable();
+    private readonly Dictionary<string, RowHeader?> _reusedHeaders = RowBatch.NewHeaderDictionary();
     private RowBatch _batch;
 
     // The counts of the batches that were written before _batch. All other members of this state stay empty.
@@ -38,7 +38,7 @@ internal sealed class StoreBuilder : IDisposable
     /// A state that has only the counts and the digest of all entries so far, including those that are not yet written.
     /// </summary>
     /// <remarks><c>old</c> supplies the counts. <c>next</c> supplies all other members, which stay empty.</remarks>
-    public StoreState Counted => _batch.WithCounts(next: _earlierCounts, old: _earlierCounts);
+    public StoreState CountsSoFar => _batch.WithCounts(next: _earlierCounts, old: _earlierCounts);
 
     /// <summary>Writes an entry.</summary>
     /// <param name="entry">The entry.</param>
@@ -88,7 +88,7 @@ internal sealed class StoreBuilder : IDisposable
 
     private void WriteFullBatch()
     {
-        _earlierCounts = Counted;
+        _earlierCounts = CountsSoFar;
         _batch.Write();
         _batch.Dispose();
         _batch = new RowBatch(_engine, _reusedHeaders);

@@ -27,9 +27,9 @@ internal static class StoreOpening
             throw Damaged(path, damage);
         }
 
-        if (!directory.HasStore)
+        if (!directory.HasCurrentFile)
         {
-            if (directory.HasStoreFiles)
+            if (directory.HasWatermarkOrDataFiles)
             {
                 throw Damaged(path, "its file CURRENT is missing");
             }
@@ -39,7 +39,7 @@ internal static class StoreOpening
 
         // The watermark file records which sequence the engine had reached. It is 0 if nothing was recorded.
         (long requiredSequence, bool isManifestCut) = ReadWatermark(path, directory);
-        bool mayBeNew = requiredSequence == 0 && !directory.HasData;
+        bool mayBeNew = requiredSequence == 0 && !directory.HasMoreDataThanNewStore;
         if (mayBeNew && !HasAllFamilies(path))
         {
             return true; // the process ended while it created the store

@@ -46,7 +46,7 @@ internal static class StoreRepair
                 damaged.State.Repaired(
                     damaged.Id,
                     newId: Guid.NewGuid(),
-                    builder.Counted,
+                    builder.CountsSoFar,
                     damaged.IsLogIntact,
                     isIndexIntact: search.FoundAll
                 );
@@ -101,7 +101,7 @@ internal static class StoreRepair
             while (rows.MoveNext())
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                await EnsureVersionAsync(damaged.ReadVersion(rows.Key));
+                await EnsureVersionAsync(damaged.ParseIndexKey(rows.Key));
             }
 
             await FetchQueuedVersionsAsync();

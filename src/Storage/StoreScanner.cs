@@ -32,7 +32,7 @@ internal sealed class StoreScanner(
     public LocalKeysPage ScanLocalOnly(string? after, string? through, int maxBytes)
     {
         var keys = new List<string>();
-        byte[]? lastAllowedKey = through is null ? null : RowFormat.Key(through);
+        byte[]? lastAllowedKey = through is null ? null : RowFormat.EncodeKey(through);
         long pageBytes = 0;
         long readBytes = 0;
         using RowIterator rows = engine.Scan(ColumnFamily.Local, snapshot: null, fillCache: false);
@@ -48,7 +48,7 @@ internal sealed class StoreScanner(
                 return new LocalKeysPage(keys, HasMore: true);
             }
 
-            keys.Add(RowFormat.Text(rows.Key));
+            keys.Add(RowFormat.DecodeText(rows.Key));
             pageBytes += sizeof(char) * keys[^1].Length;
             readBytes += rows.Row.Length;
         }
@@ -59,7 +59,7 @@ internal sealed class StoreScanner(
     public KeyPage Scan(KeyScan scan)
     {
         ImmutableArray<Entry>.Builder entries = ImmutableArray.CreateBuilder<Entry>();
-        byte[] prefix = RowFormat.Key(scan.Prefix);
+        byte[] prefix = RowFormat.EncodeKey(scan.Prefix);
         long pageBytes = 0;
         bool hasMore = false;
         using Snapshot snapshot = engine.Snapshot();
@@ -89,7 +89,7 @@ internal sealed class StoreScanner(
                 break;
             }
 
-            Entry entry = entryRows.Read(RowFormat.Text(key), key, row, options);
+            Entry entry = entryRows.Read(RowFormat.DecodeText(key), key, row, options);
             entries.Add(entry);
             pageBytes += entry.SizeBytes;
         }
@@ -112,8 +112,8 @@ internal sealed class StoreScanner(
     private HeadPage ScanHeads(HeadScan scan, Snapshot snapshot)
     {
         ImmutableArray<EntryHead>.Builder heads = ImmutableArray.CreateBuilder<EntryHead>();
-        byte[] prefix = RowFormat.Key(scan.Prefix);
-        byte[] firstKey = RowFormat.Key(scan.First);
+        byte[] prefix = RowFormat.EncodeKey(scan.Prefix);
+        byte[] firstKey = RowFormat.EncodeKey(scan.First);
         string? lastKey = null;
         long pageBytes = 0;
         long readBytes = 0;
@@ -134,9 +134,9 @@ internal sealed class StoreScanner(
             }
 
             scannedRows++;
-            lastKey = RowFormat.Text(rows.Key);
+            lastKey = RowFormat.DecodeText(rows.Key);
             readBytes += rows.Key.Length + rows.Row.Length;
-            EntryHead head = RowFormat.ReadHead(lastKey, rows.Row);
+            EntryHead head = RowFormat.ReadEntryWithoutValue(lastKey, rows.Row);
             bool hasExpired = scan.NotExpiredAt is { } now && head.HasExpired(now);
             if (!head.IsTombstone && !hasExpired)
             {
@@ -177,7 +177,7 @@ internal sealed class StoreScanner(
             }
 
             // In an index, the key of a row ends with the key of the entry.
-            string key = RowFormat.Text(indexKey.Rest);
+            string key = RowFormat.DecodeText(indexKey.Rest);
             Entry? entry = entryRows.Read(key, indexKey.Rest, options);
             if (entry is null)
             {
@@ -230,7 +230,7 @@ internal sealed class StoreScanner(
                 break;
             }
 
-            found.Add(new IndexedChange(sequence, RowFormat.Text(indexKey.Rest)));
+            found.Add(new IndexedChange(sequence, RowFormat.DecodeText(indexKey.Rest)));
             pageBytes += sizeof(char) * found[^1].Key.Length;
         }
 
@@ -251,7 +251,7 @@ internal sealed class StoreScanner(
         {
             var heads = new List<EntryHead>();
             long firstRowTicks = long.MaxValue;
-            long startTicks = expiryWatermark.Begin();
+            long startTicks = expiryWatermark.BeginScan();
             using Snapshot snapshot = engine.Snapshot();
             EngineReadOptions options = ScanOptions(snapshot);
             using RowIterator rows = engine.Scan(ColumnFamily.Expiries, snapshot, fillCache: false);
@@ -265,11 +265,11 @@ internal sealed class StoreScanner(
                     break;
                 }
 
-                string key = RowFormat.Text(indexKey.Rest);
+                string key = RowFormat.DecodeText(indexKey.Rest);
                 EntryHead? head = engine.Get(
                     ColumnFamily.Entries,
                     indexKey.Rest,
-                    value => RowFormat.ReadHead(key, value),
+                    value => RowFormat.ReadEntryWithoutValue(key, value),
                     options
                 );
                 if (head is null)
@@ -319,7 +319,7 @@ internal sealed class StoreScanner(
             long sequence = indexKey.Long();
             if (sequence < keepFrom)
             {
-                found.Add(new AgedTombstone(ticks, sequence, RowFormat.Text(indexKey.Rest)));
+                found.Add(new AgedTombstone(ticks, sequence, RowFormat.DecodeText(indexKey.Rest)));
             }
         }
 
@@ -357,7 +357,7 @@ internal sealed class StoreScanner(
                 continue;
             }
 
-            string key = RowFormat.Text(indexKey.Rest);
+            string key = RowFormat.DecodeText(indexKey.Rest);
             if (purge.Covers(key))
             {
                 found.Add(ExpiredIdempotencyRow.Read(sequence, key, rows.Row));
@@ -370,7 +370,7 @@ internal sealed class StoreScanner(
     // Moves to the first row whose key is greater than `after`, and not less than `first`.
     private static void SeekPast(RowIterator rows, string? after, ReadOnlySpan<byte> first = default)
     {
-        byte[]? afterKey = after is null ? null : RowFormat.Key(after);
+        byte[]? afterKey = after is null ? null : RowFormat.EncodeKey(after);
         if (afterKey is null || afterKey.AsSpan().SequenceCompareTo(first) < 0)
         {
             rows.Seek(first);

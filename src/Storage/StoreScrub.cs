@@ -90,9 +90,9 @@ internal sealed class StoreScrub : IDisposable
         long hash = RowFormat.Hash(key, row, value);
 
         // The mark of a row that is not a tombstone is the hash with which it was written.
-        if (hash != RowFormat.Mark(row))
+        if (hash != RowFormat.ReadMark(row))
         {
-            _firstCorruptKey ??= RowFormat.Text(key);
+            _firstCorruptKey ??= RowFormat.DecodeText(key);
         }
 
         // The digest covers neither local-only entries nor internal rows.
@@ -138,6 +138,6 @@ internal sealed class StoreScrub : IDisposable
             return value;
         }
 
-        throw _engine.Fail("scrubbing", $"the value of key '{RowFormat.Text(key)}' is missing", isDamage: true);
+        throw _engine.Fail("scrubbing", $"the value of key '{RowFormat.DecodeText(key)}' is missing", isDamage: true);
     }
 }

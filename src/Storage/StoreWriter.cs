@@ -31,7 +31,7 @@ internal sealed class StoreWriter
     private readonly Guid _storeId;
     private readonly ExpiryScanWatermark _expiryWatermark;
     private readonly RowWriter _rowBuffer = new();
-    private readonly Dictionary<string, StoredRow?> _reusedHeaders = RowBatch.NewTable();
+    private readonly Dictionary<string, RowHeader?> _reusedHeaders = RowBatch.NewHeaderDictionary();
     private volatile StoreState _state;
     private long _manifestLengthAtFullMetaWrite = -1; // see WriteMeta
     private RangeCleanup? _cleanup; // set while one page of a full sync takes several calls of WritePage
@@ -138,12 +138,12 @@ internal sealed class StoreWriter
     {
         long? oldBytes = LocalBytesOf(entry.Key);
         long newBytes = RowFormat.LiveBytes(entry);
-        WriteOutcome outcome = State.EvaluateLocal(oldBytes, newBytes, maxBytes);
+        WriteOutcome outcome = State.EvaluateLocalOnlyWrite(oldBytes, newBytes, maxBytes);
         if (outcome != WriteOutcome.OverQuota)
         {
             using var rows = NewRowBatch();
             rows.PutLocal(entry);
-            Write(rows, State.WithLocal(oldBytes, newBytes));
+            Write(rows, State.WithLocalOnlyChange(oldBytes, newBytes));
         }
 
         return outcome;
@@ -159,15 +159,15 @@ internal sealed class StoreWriter
 
         using var rows = NewRowBatch();
         rows.DeleteLocal(key);
-        Write(rows, State.WithLocal(oldBytes, bytes: null));
+        Write(rows, State.WithLocalOnlyChange(oldBytes, bytes: null));
         return true;
     }
 
     // Returns the size in bytes of a local-only entry's key and value, or null if there is no such entry.
     private long? LocalBytesOf(string key)
     {
-        byte[] encodedKey = RowFormat.Key(key);
-        return _engine.Get<long?>(ColumnFamily.Local, encodedKey, row => RowFormat.ReadHeader(encodedKey.Length, row).LiveBytes);
+        byte[] encodedKey = RowFormat.EncodeKey(key);
+        return _engine.Get<long?>(ColumnFamily.Local, encodedKey, row => RowFormat.ReadRowHeader(encodedKey.Length, row).LiveBytes);
     }
 
     private RowBatch NewRowBatch() => new(_engine, _reusedHeaders);
@@ -185,8 +185,8 @@ internal sealed class StoreWriter
         // In the change index, the entry's key follows its sequence.
         ReadOnlySpan<byte> key = changes.Key[sizeof(long)..];
         int length = key.Length;
-        StoredRow? header = _engine.Get<StoredRow?>(ColumnFamily.Entries, key, row =>
-            RowFormat.ReadHeader(length, row)
+        RowHeader? header = _engine.Get<RowHeader?>(ColumnFamily.Entries, key, row =>
+            RowFormat.ReadRowHeader(length, row)
         );
         if (header is null)
         {
@@ -230,11 +230,11 @@ internal sealed class StoreWriter
         finally
         {
             _cache.EndChange(rows.Keys);
-            _expiryWatermark.Written();
+            _expiryWatermark.EndWrite();
         }
 
         _state = next;
-        _directory.MarkWritten(_engine.Sequence);
+        _directory.RecordWritten(_engine.Sequence);
         _instruments.OnBatchWritten(rows.Bytes);
     }
 
@@ -258,7 +258,7 @@ internal sealed class StoreWriter
     /// The number of syncs that this store has started as a learner since it was opened. A sync replaces rows, so the
     /// result of a scan is stale if this number has changed since. Thread-safe.
     /// </summary>
-    public long LearnerSyncs => Volatile.Read(ref _startedSyncs);
+    public long StartedLearnerSyncs => Volatile.Read(ref _startedSyncs);
 
     public bool StartSync(long epoch, SyncKind kind, Guid history)
     {
@@ -307,7 +307,7 @@ internal sealed class StoreWriter
             }
         }
 
-        Dictionary<string, StoredRow> existing = _cleanup.Existing;
+        Dictionary<string, RowHeader> existing = _cleanup.Existing;
         _cleanup = null;
         DateTimeOffset now = _time.GetUtcNow();
         foreach (Entry entry in page.Entries)
@@ -319,9 +319,9 @@ internal sealed class StoreWriter
         return PageOutcome.Written;
     }
 
-    private static ExistingRow ExistingRowOf(string key, string? after, Dictionary<string, StoredRow> existing)
+    private static ExistingRow ExistingRowOf(string key, string? after, Dictionary<string, RowHeader> existing)
     {
-        if (existing.TryGetValue(key, out StoredRow header))
+        if (existing.TryGetValue(key, out RowHeader header))
         {
             return ExistingRow.Entry(header);
         }
@@ -369,7 +369,7 @@ internal sealed class StoreWriter
             if (HasRow(ColumnFamily.Tombstones, RowFormat.TombstoneKey(_rowBuffer, ticks, sequence, key)))
             {
                 // The epoch 0 is a placeholder: the index has no epoch, and a removal needs only the sequence.
-                var header = new StoredRow(new LogPosition(0, sequence), ticks, ExpiryTicks: null, LiveBytes: 0);
+                var header = new RowHeader(new LogPosition(0, sequence), ticks, ExpiryTicks: null, LiveBytes: 0);
                 rows.Remove(key, ExistingRow.Entry(header));
                 compactedThrough = Math.Max(compactedThrough, sequence);
             }
@@ -420,11 +420,11 @@ internal sealed class StoreWriter
         KeyPage page = cleanup.Page;
         // The range begins after `afterKey` and ends with `lastKey`. A null key means that the range is open at that
         // end.
-        byte[]? afterKey = after is null ? null : RowFormat.Key(after);
+        byte[]? afterKey = after is null ? null : RowFormat.EncodeKey(after);
         byte[]? lastKey = null;
         if (page.HasMore)
         {
-            lastKey = page.Entries.Length > 0 ? RowFormat.Key(page.Entries[^1].Key) : afterKey;
+            lastKey = page.Entries.Length > 0 ? RowFormat.EncodeKey(page.Entries[^1].Key) : afterKey;
         }
 
         int scanned = 0;
@@ -450,8 +450,8 @@ internal sealed class StoreWriter
             }
 
             scanned++;
-            string key = RowFormat.Text(entryRows.Key);
-            StoredRow row = RowFormat.ReadHeader(entryRows.Key.Length, entryRows.Row);
+            string key = RowFormat.DecodeText(entryRows.Key);
+            RowHeader row = RowFormat.ReadRowHeader(entryRows.Key.Length, entryRows.Row);
             if (cleanup.Keys.Contains(key))
             {
                 cleanup.Existing[key] = row;
@@ -477,7 +477,7 @@ internal sealed class StoreWriter
             _keys ??= page.Entries.Select(static entry => entry.Key).ToHashSet(StringComparer.Ordinal);
 
         /// <summary>The headers of the store's present entries whose keys the page also has.</summary>
-        public Dictionary<string, StoredRow> Existing { get; } = new(StringComparer.Ordinal);
+        public Dictionary<string, RowHeader> Existing { get; } = new(StringComparer.Ordinal);
 
         /// <summary>The key to continue with.</summary>
         public byte[]? ResumeKey { get; set; }
@@ -498,7 +498,7 @@ internal readonly record struct ExpiredIdempotencyRow(long Sequence, string Key,
         bool hasSeparateValue = liveBytes - key.Length > RowFormat.MaxInlineBytes; // one byte a char: ASCII
         // The epoch 0 is a placeholder: the index has no epoch, and a removal needs only the sequence.
         var version = new LogPosition(0, sequence);
-        var header = new StoredRow(version, TombstoneTicks: null, ExpiryTicks: null, liveBytes, hasSeparateValue);
+        var header = new RowHeader(version, TombstoneTicks: null, ExpiryTicks: null, liveBytes, hasSeparateValue);
         return new ExpiredIdempotencyRow(sequence, key, ExistingRow.Entry(header));
     }
 }

@@ -61,21 +61,21 @@ public sealed class AddressOrderTests
                 "http://c"
             )
         );
-        Assert.Equal(1, selector.MoveOn(0));
-        Assert.Equal(2, selector.MoveOn(1));
+        Assert.Equal(1, selector.ReportFailureAndSelectNext(0));
+        Assert.Equal(2, selector.ReportFailureAndSelectNext(1));
         _time.Advance(EndpointSelector.ReturnDelay);
 
-        Assert.Equal([0, 2, 2], [selector.Next(), selector.Next(), selector.Next()]);
+        Assert.Equal([0, 2, 2], [selector.SelectForNewCall(), selector.SelectForNewCall(), selector.SelectForNewCall()]);
         _time.Advance(EndpointSelector.ReturnDelay / 2);
 
         // A call that fails there continues with the address that works.
-        Assert.Equal(2, selector.MoveOn(0));
+        Assert.Equal(2, selector.ReportFailureAndSelectNext(0));
         _time.Advance(EndpointSelector.ReturnDelay / 2);
-        Assert.Equal(2, selector.Next());
-        selector.Succeeded(2);
-        Assert.Equal(2, selector.Current);
-        selector.Succeeded(0);
-        Assert.Equal([0, 0], [selector.Next(), selector.Next()]);
+        Assert.Equal(2, selector.SelectForNewCall());
+        selector.ReportSuccess(2);
+        Assert.Equal(2, selector.CurrentIndex);
+        selector.ReportSuccess(0);
+        Assert.Equal([0, 0], [selector.SelectForNewCall(), selector.SelectForNewCall()]);
     }
 
     // The random source selects the second address.

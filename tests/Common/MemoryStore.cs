@@ -180,12 +180,12 @@ public sealed class MemoryStore : IStore
         lock (_gate)
         {
             long? old = LocalBytesOf(entry.Key);
-            WriteOutcome outcome = _state.EvaluateLocal(old, LiveBytes(entry), maxBytes);
+            WriteOutcome outcome = _state.EvaluateLocalOnlyWrite(old, LiveBytes(entry), maxBytes);
             if (outcome != WriteOutcome.OverQuota)
             {
                 _localKeys.Add(entry.Key);
                 _local[entry.Key] = entry;
-                _state = _state.WithLocal(old, LiveBytes(entry));
+                _state = _state.WithLocalOnlyChange(old, LiveBytes(entry));
             }
 
             return new(outcome);
@@ -202,7 +202,7 @@ public sealed class MemoryStore : IStore
             {
                 _localKeys.Remove(key);
                 _local.TryRemove(key, out _);
-                _state = _state.WithLocal(old, null);
+                _state = _state.WithLocalOnlyChange(old, null);
             }
 
             return new(old is not null);

@@ -200,7 +200,7 @@ public sealed class BatchBuilderTests
             MaxBytes: 8
         );
 
-        Assert.Equal(["a"], BatchPlanner.KeysOfValues([new WaitingWrite(request, Instruments)], _newest));
+        Assert.Equal(["a"], BatchPlanner.KeysWithNeededValues([new WaitingWrite(request, Instruments)], _newest));
         Transaction met = request with { Conditions = request.Conditions[..1] };
         Assert.Equal(
             met.SizeBytes + 1,
@@ -460,13 +460,13 @@ public sealed class BatchBuilderTests
         Hold("long", new string('x', 900_000));
         var request = new Transaction([Touch("long", null)], [], IdempotencyToken: Token(1), MaxBytes: 800_000);
         var pending = new WaitingWrite(request, Instruments);
-        Assert.Equal([Token(1).Key], BatchPlanner.KeysOfValues([pending], _newest));
+        Assert.Equal([Token(1).Key], BatchPlanner.KeysWithNeededValues([pending], _newest));
         Assert.Equal(WriteOutcome.TooLarge, Evaluate(request).Evaluation.Status);
 
         // An earlier request of the batch may write a shorter value.
         Assert.Equal(
             ["long", Token(1).Key, "long", Token(1).Key],
-            BatchPlanner.KeysOfValues([pending, pending], _newest)
+            BatchPlanner.KeysWithNeededValues([pending, pending], _newest)
         );
     }
 

@@ -101,12 +101,12 @@ public sealed class CrowdTests : IAsyncLifetime
         _store.CloseGate();
         Task<ListResult?>[] asked =
         [
-            .. Enumerable.Range(0, PrimaryListings.MaxListings).Select(_ => _node.ListFromPrimaryAsync(query)),
+            .. Enumerable.Range(0, PrimaryListings.MaxPages).Select(_ => _node.ListFromPrimaryAsync(query)),
         ];
-        await _store.UntilAtGateAsync(PrimaryListings.MaxListings, Deadline);
+        await _store.UntilAtGateAsync(PrimaryListings.MaxPages, Deadline);
         ListResult refused = await _node.ListAsync(query).AsTask().WaitAsync(Deadline);
         Assert.Equal((false, true), (refused.IsAvailable, refused.IsBusy));
-        Assert.Equal(PrimaryListings.MaxListings, _store.AtGate);
+        Assert.Equal(PrimaryListings.MaxPages, _store.AtGate);
 
         _store.Gate!.SetResult();
         Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static page =>

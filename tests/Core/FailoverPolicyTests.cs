@@ -741,7 +741,7 @@ public sealed class FailoverPolicyTests
                 Applied = new LogPosition(5, 40),
             }
         );
-        RestartReservation? reservation = FailoverPolicy.TryReserve(
+        RestartReservation? reservation = FailoverPolicy.CreateReservationIfPossible(
             view,
             B,
             detector,
@@ -779,7 +779,7 @@ public sealed class FailoverPolicyTests
         Assert.Null(PlaceOf(Pair, B, Anew(B), settings)); // it has restarted already
         Assert.Null(PlaceOf(Pair, B, B, settings with { MinInSync = 2 }));
         Assert.Null(
-            FailoverPolicy.TryReserve(Pair, B, Seen(FailureDetector.None, Pair, 1, Ping(Anew(A)), Ping(B)), settings)
+            FailoverPolicy.CreateReservationIfPossible(Pair, B, Seen(FailureDetector.None, Pair, 1, Ping(Anew(A)), Ping(B)), settings)
         );
 
         static RestartReservation? PlaceOf(
@@ -788,7 +788,7 @@ public sealed class FailoverPolicyTests
             MasterId answers,
             RegistrySettings settings
         ) =>
-            FailoverPolicy.TryReserve(
+            FailoverPolicy.CreateReservationIfPossible(
                 view,
                 master,
                 Seen(FailureDetector.None, view, 1, Ping(A), Ping(answers)),

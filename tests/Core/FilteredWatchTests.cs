@@ -157,7 +157,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     {
         await SeedAsync([
             .. Enumerable
-                .Range(0, (2 * ChangeReader.MaxFound) + 10)
+                .Range(0, (2 * ChangeReader.MaxValuesPerScan) + 10)
                 .Select(static i => $"{(i % 2 == 0 ? 'a' : 'b')}{i}"),
         ]);
         await StartAsync();
@@ -176,10 +176,10 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         }
 
         Assert.Equal(
-            [.. Enumerable.Range(0, ChangeReader.MaxFound + 5).Select(static i => $"a{2 * i}"), "along", "along2"],
+            [.. Enumerable.Range(0, ChangeReader.MaxValuesPerScan + 5).Select(static i => $"a{2 * i}"), "along", "along2"],
             seen
         );
-        Assert.Equal(ChangeReader.MaxFound, counts[0]);
+        Assert.Equal(ChangeReader.MaxValuesPerScan, counts[0]);
         Assert.Equal([5, 1, 1], counts[1..]);
     }
 

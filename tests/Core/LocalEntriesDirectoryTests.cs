@@ -97,7 +97,7 @@ public sealed class LocalEntriesDirectoryTests
     [Fact]
     public void The_numbers_of_named_nodes_and_reports_are_limited()
     {
-        string[] most = [.. Enumerable.Range(0, LocalEntriesDirectory.MaxNamed).Select(static i => $"{i}")];
+        string[] most = [.. Enumerable.Range(0, LocalEntriesDirectory.MaxListedHolders).Select(static i => $"{i}")];
         Assert.Equal(most, Name(most));
         Assert.Null(_directory.GetPossibleHolders([.. most, "one more"], "self", selfHoldsAny: false));
 

@@ -18,7 +18,7 @@ internal static class ClientTargets
         {
             while (lines.ReadAsync(CancellationToken.None).AsTask().GetAwaiter().GetResult() is { } line)
             {
-                if (Import.Parse(line, lines.Count) is { } entry)
+                if (Import.Parse(line, lines.LineNumber) is { } entry)
                 {
                     hasEntry = true;
                     CheckExport(entry);

@@ -22,7 +22,7 @@ internal static class ClusterTargets
     private const int MaxHelloBytes = 3 + ClusterKey.MaxNameBytes + NonceBytes;
 
     private static readonly byte[] DatagramKey = Encoding.UTF8.GetBytes(Key);
-    private static readonly byte[] Context = Handshake.Context("diststore", []);
+    private static readonly byte[] Context = Handshake.TranscriptEnd("diststore", []);
     private static readonly PipeOptions Inline = new(
         readerScheduler: PipeScheduler.Inline,
         writerScheduler: PipeScheduler.Inline,

@@ -69,7 +69,7 @@ internal static class RedisTargets
             for (ReadOnlySpan<byte> rest = piece; reader.Read(ref rest) is { } request; )
             {
                 requests.Add(request);
-                if (request is { Error: not null, ErrorCloses: true })
+                if (request is { Error: not null, ClosesIfRefused: true })
                 {
                     return requests;
                 }

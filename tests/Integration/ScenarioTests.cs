@@ -62,12 +62,15 @@ public sealed class ScenarioTests : IAsyncLifetime
 
         string third = NameOfThirdNode(await _nodes.TwoMastersAsync());
 
-        // The gateway uses the nodes in turn, so some of these reads reach the node that is no master. A read without
+        // The gateway uses the nodes in turn, so one of three reads reaches the node that is no master. A read without
         // max-age would go on to the next node after a miss, instead of making that node search.
         foreach (string key in keys)
         {
-            Response response = await _gateway.GetAsync($"/get/{key}", cacheControl: "max-age=60");
-            Assert.Equal(new Response(200, $"value of {key}"), response);
+            for (int i = 0; i < 3; i++)
+            {
+                Response response = await _gateway.GetAsync($"/get/{key}", cacheControl: "max-age=60");
+                Assert.Equal(new Response(200, $"value of {key}"), response);
+            }
         }
 
         Datagram query = _nodes

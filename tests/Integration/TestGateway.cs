@@ -36,6 +36,7 @@ internal sealed class TestGateway : IAsyncDisposable
         {
             ["Diststore:Cluster:Id"] = nodes.ClusterId,
             ["Diststore:Cluster:Join"] = string.Join(',', nodes.Silos.Select(silo => silo.GatewayAddress.Endpoint)),
+            ["Diststore:Copies:MaxBytes"] = "0", // so that every read reaches a node
             ["Diststore:Http:Port"] = $"{Ports.Free(1, [IPAddress.Loopback])[0]}",
         };
         var gateway = new TestGateway(new ConfigurationBuilder().AddInMemoryCollection(settings).Build());

@@ -112,7 +112,7 @@ internal sealed class ForceElectionCommand : ClusterCommand
         NodeRow? mostAdvanced = rows.MaxBy(EndOfLog);
         if (mostAdvanced is not null && EndOfLog(mostAdvanced).CompareTo(EndOfLog(chosen)) > 0)
         {
-            text += $" {mostAdvanced.Name} holds more of the log, up to {mostAdvanced.Last}. Choose it to lose less.";
+            text += $" {mostAdvanced.Name} holds more of the log, up to {mostAdvanced.LastLogPosition}. Choose it to lose less.";
         }
 
         return text;
@@ -123,7 +123,7 @@ internal sealed class ForceElectionCommand : ClusterCommand
     private static (long Epoch, long Sequence) EndOfLog(NodeRow? row)
     {
         if (
-            row?.Last?.Split('-') is [string epochText, string sequenceText]
+            row?.LastLogPosition?.Split('-') is [string epochText, string sequenceText]
             && long.TryParse(epochText, NumberStyles.None, CultureInfo.InvariantCulture, out long epoch)
             && long.TryParse(sequenceText, NumberStyles.None, CultureInfo.InvariantCulture, out long sequence)
         )

@@ -72,12 +72,12 @@ internal sealed class ImportCommand : ClusterCommand
         catch (Exception e) when (Failures.Of(e) is { } failure)
         {
             Terminal.Report(
-                $"{failure.Message}; at least {import.Count} keys were imported. To import all, repeat the command"
+                $"{failure.Message}; at least {import.StoredCount} keys were imported. To import all, repeat the command"
             );
             return failure.Code;
         }
 
-        await PrintAsync(isDryRun: false, import.Count, import.Expired, OutputOf(parsed));
+        await PrintAsync(isDryRun: false, import.StoredCount, import.ExpiredCount, OutputOf(parsed));
         return ExitCode.Success;
     }
 
@@ -92,7 +92,7 @@ internal sealed class ImportCommand : ClusterCommand
             try
             {
                 // lines.Count is the number of this line, for error messages. The entry is null for a blank line.
-                FileEntry? entry = Import.Parse(line, lines.Count);
+                FileEntry? entry = Import.Parse(line, lines.LineNumber);
                 if (Import.HasExpired(entry))
                 {
                     expired++;

@@ -37,7 +37,7 @@ internal static class FileNames
             throw FolderError(name);
         }
 
-        if (IsRegular(name))
+        if (IsRegularOrNew(name))
         {
             return File.OpenRead(name);
         }
@@ -65,7 +65,7 @@ internal static class FileNames
             return terminal.Output;
         }
 
-        if (IsRegular(name))
+        if (IsRegularOrNew(name))
         {
             return null;
         }
@@ -87,7 +87,7 @@ internal static class FileNames
     }
 
     /// <summary>Returns whether the name is that of a regular or new file.</summary>
-    public static bool IsRegular(string name)
+    public static bool IsRegularOrNew(string name)
     {
         string target = FollowLinks(name);
         if (name == StandardStreamName || IsDescriptorLink(target))

@@ -70,7 +70,7 @@ internal static class ClusterText
             row.State,
             PlainNumber(row.Behind),
             PlainNumber(keyCount),
-            row.Last,
+            row.LastLogPosition,
             row.Node?.Version,
             row.Node?.Url,
             missingSince
@@ -90,7 +90,7 @@ internal static class ClusterText
             node.Url,
             node.Version,
             row.Behind,
-            row.Synced is { } synced ? Math.Round(synced, 3) : null
+            row.SyncedFraction is { } synced ? Math.Round(synced, 3) : null
         );
 
     private static string[] Cells(NodeRow row)
@@ -104,7 +104,7 @@ internal static class ClusterText
             StateText(row),
             TableNumber(row.Behind),
             TableNumber(node?.Keys),
-            row.Last ?? "-",
+            row.LastLogPosition ?? "-",
             node?.Version ?? "-",
             row.Node?.Url ?? "-",
         ];
@@ -133,7 +133,7 @@ internal static class ClusterText
         {
             { Missing: { } missing } => missing.StateText(),
             { State: "silent" } => "does not answer",
-            { State: "syncing", Synced: { } synced } => string.Create(
+            { State: "syncing", SyncedFraction: { } synced } => string.Create(
                 CultureInfo.InvariantCulture,
                 $"syncing, has {Math.Floor(synced * 100):F0} % of the keys"
             ),

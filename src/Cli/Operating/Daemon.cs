@@ -49,7 +49,7 @@ internal sealed class Daemon(Terminal terminal)
     /// <exception cref="CommandFailedException">The backup is damaged.</exception>
     public async Task<BackupContent> VerifyAsync(string file, CancellationToken cancellationToken)
     {
-        if (FileNames.IsRegular(file))
+        if (FileNames.IsRegularOrNew(file))
         {
             // The file is opened only to throw if it is unreadable. Otherwise diststored would fail, and that would be
             // reported as a damaged backup. A pipe is not tested, because it can be opened only once.

@@ -25,10 +25,10 @@ internal sealed record NodeRow(string Name, string Role)
     public long? Behind { get; private init; }
 
     /// <summary>The last position in the node's log, or null if unknown or if it has no log.</summary>
-    public string? Last { get; private init; }
+    public string? LastLogPosition { get; private init; }
 
     /// <summary>The share of the primary's keys that a learner has, 0 to 1; null for other nodes.</summary>
-    public double? Synced { get; private init; }
+    public double? SyncedFraction { get; private init; }
 
     /// <summary>The state: <c>up</c>, <c>syncing</c>, <c>silent</c>, <c>maintenance</c> or <c>missing</c>.</summary>
     public string State =>
@@ -75,8 +75,8 @@ internal sealed record NodeRow(string Name, string Role)
             Node = node,
             Missing = missing,
             Behind = showsLog ? ChangesBehind(node, primary) : null,
-            Last = showsLog ? node.Last : null,
-            Synced = SyncedShare(node, primary),
+            LastLogPosition = showsLog ? node.Last : null,
+            SyncedFraction = SyncedShare(node, primary),
         };
     }
 

@@ -15,7 +15,7 @@ internal sealed class FileLines(Stream stream)
     private int _end; // the index in _buffer behind the last byte that was read from the stream
 
     /// <summary>The number of lines that were returned so far, and so the line number of the last one.</summary>
-    public long Count { get; private set; }
+    public long LineNumber { get; private set; }
 
     /// <summary>
     /// Returns the next line without its line feed, or null at the end. The next call overwrites the returned memory.
@@ -34,7 +34,7 @@ internal sealed class FileLines(Stream stream)
 
             if (_end - _start > FileEntry.MaxLineBytes)
             {
-                throw new UsageException($"line {Count + 1} is longer than {FileEntry.MaxLineBytes} bytes");
+                throw new UsageException($"line {LineNumber + 1} is longer than {FileEntry.MaxLineBytes} bytes");
             }
 
             EnsureSpace();
@@ -57,13 +57,13 @@ internal sealed class FileLines(Stream stream)
     private ReadOnlyMemory<byte> Take(int length, int terminatorBytes)
     {
         ReadOnlyMemory<byte> line = _buffer.AsMemory(_start, length);
-        if (Count == 0 && line.Span.StartsWith(ByteOrderMark))
+        if (LineNumber == 0 && line.Span.StartsWith(ByteOrderMark))
         {
             line = line[ByteOrderMark.Length..];
         }
 
         _start += length + terminatorBytes;
-        Count++;
+        LineNumber++;
         return line;
     }
 

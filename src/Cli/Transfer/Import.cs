@@ -10,10 +10,10 @@ namespace Diststore.Cli.Transfer;
 internal sealed class Import(DiststoreClient client, FileLines lines, int connections)
 {
     /// <summary>The number of stored entries.</summary>
-    public long Count { get; private set; }
+    public long StoredCount { get; private set; }
 
     /// <summary>The number of entries that were skipped, because they had expired.</summary>
-    public long Expired { get; private set; }
+    public long ExpiredCount { get; private set; }
 
     /// <summary>Parses a line. Returns null if it is empty.</summary>
     /// <exception cref="UsageException">The line is invalid. The message has its number.</exception>
@@ -52,7 +52,7 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
         }
         finally
         {
-            Count = pipeline.Count;
+            StoredCount = pipeline.StoredCount;
         }
     }
 
@@ -64,15 +64,15 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
     {
         while (await lines.ReadAsync(cancellationToken) is { } line)
         {
-            FileEntry? entry = Parse(line, lines.Count);
+            FileEntry? entry = Parse(line, lines.LineNumber);
             if (HasExpired(entry))
             {
-                Expired++;
+                ExpiredCount++;
             }
             else if (entry is not null)
             {
-                await pipeline.AddAsync(new ImportLine(lines.Count, entry), cancellationToken);
-                progress.ReportKeys(pipeline.Count);
+                await pipeline.AddAsync(new ImportLine(lines.LineNumber, entry), cancellationToken);
+                progress.ReportKeys(pipeline.StoredCount);
             }
         }
     }

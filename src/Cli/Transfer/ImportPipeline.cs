@@ -49,7 +49,7 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
     private long _learnedBatchLimitBytes = MaxBatchBytes;
 
     /// <summary>The number of stored entries.</summary>
-    public long Count { get; private set; }
+    public long StoredCount { get; private set; }
 
     /// <summary>Adds an entry. Waits while too many are pending.</summary>
     /// <param name="line">The entry.</param>
@@ -131,7 +131,7 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
         (Batch batch, Task stored) = _sentBatches.Peek();
         await stored.WaitAsync(cancellationToken);
         _sentBatches.Dequeue();
-        Count += batch.Lines.Count;
+        StoredCount += batch.Lines.Count;
         _pendingBytes -= batch.Bytes;
         foreach (ImportLine line in batch.Lines)
         {

@@ -7,7 +7,7 @@ internal sealed class Backoff(TimeSpan first, TimeSpan max, Func<double> random)
     private const int MaxDoublings = 30;
 
     /// <summary>The resolution of timers. They treat a shorter delay as zero.</summary>
-    public static readonly TimeSpan Min = TimeSpan.FromMilliseconds(1);
+    public static readonly TimeSpan MinDelay = TimeSpan.FromMilliseconds(1);
 
     /// <summary>
     /// Returns the delay after the failure of attempt number <paramref name="attempt"/>, counted from 1. A server's
@@ -19,9 +19,9 @@ internal sealed class Backoff(TimeSpan first, TimeSpan max, Func<double> random)
         double doubledTicks = first.Ticks * Math.Pow(2, Math.Min(attempt - 1, MaxDoublings));
         double jitter = 0.5 + (random() / 2); // a factor from 0.5 to 1
         TimeSpan delay = TimeSpan.FromTicks((long)(Math.Min(doubledTicks, max.Ticks) * jitter));
-        if (delay < Min)
+        if (delay < MinDelay)
         {
-            delay = Min;
+            delay = MinDelay;
         }
 
         bool triedAllAddresses = attempt % addressCount == 0;

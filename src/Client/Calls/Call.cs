@@ -7,7 +7,7 @@ internal enum RetryCondition
     Always = 0,
 
     /// <summary>Always, with the same idempotency key. The cluster applies it once.</summary>
-    WithKey = 1,
+    WithIdempotencyKey = 1,
 
     /// <summary>Only if the request was not sent, or the server has responded that it applied nothing.</summary>
     IfNothingDone = 2,
@@ -40,7 +40,7 @@ internal sealed record Call(string Operation, HttpMethod Method, string Target, 
     /// Indicates that the cluster may forget the idempotency key after the call's timeout. That is safe if the client
     /// generated it and does not reveal it, because the caller then cannot repeat the call later.
     /// </summary>
-    public bool HasShortLivedKey { get; init; }
+    public bool HasShortLivedIdempotencyKey { get; init; }
 
     /// <summary>The log position that goes with the idempotency key. <see cref="CallRunner"/> sets it.</summary>
     public CallPosition? Position { get; init; }
@@ -48,7 +48,7 @@ internal sealed record Call(string Operation, HttpMethod Method, string Target, 
     public TimeSpan? Timeout { get; init; }
 
     public Call WithCondition(WriteCondition? condition) =>
-        condition is null ? this : WithHeader(condition.Header, condition.Value);
+        condition is null ? this : WithHeader(condition.HeaderName, condition.HeaderValue);
 
     /// <summary>Adds a header to this call, unless the value is null. Returns this same call, not a copy.</summary>
     public Call WithHeader(string name, string? value)

@@ -71,7 +71,7 @@ internal sealed partial class CallRunner : IDisposable
     public EndpointSelector Endpoints => _endpoints;
 
     /// <summary>Starts to measure a call.</summary>
-    public ClientInstruments.Operation Start(Call call) => _instruments.Start(call.Operation);
+    public ClientInstruments.Operation StartMeasuring(Call call) => _instruments.Start(call.Operation);
 
     /// <summary>Runs a call, with retries.</summary>
     /// <param name="call">The request.</param>
@@ -88,24 +88,24 @@ internal sealed partial class CallRunner : IDisposable
         DiststoreClientOptions.CheckTimeout(timeout);
         call = WithIdempotencyPosition(call);
         ClientInstruments.Operation operation = _instruments.Start(call.Operation);
-        var state = new RetryState(call, timeout, _endpoints.Next());
+        var state = new RetryState(call, timeout, _endpoints.SelectForNewCall());
         try
         {
-            var clock = new CallClock(Time, includesSleep: call.HasShortLivedKey);
+            var clock = new CallClock(Time, includesSleep: call.HasShortLivedIdempotencyKey);
             var bearerToken = new CallBearerToken();
             state.AttemptTimeout = GetAttemptTimeout(call, timeout);
             while (true)
             {
-                int addressIndex = state.NextAddress;
+                int addressIndex = state.NextAddressIndex;
                 TimeSpan timeLimit = state.BeginAttempt();
                 // The attempt's limit is only for the start of the response. Its body may use the rest of the call's
                 // time.
                 TimeSpan extraTimeForBody = state.Remaining - timeLimit;
-                Attempt<T> attempt = await TryAsync(call, bearerToken, addressIndex, timeLimit, parse, cancellationToken, extraTimeForBody)
+                Attempt<T> attempt = await AttemptAsync(call, bearerToken, addressIndex, timeLimit, parse, cancellationToken, extraTimeForBody)
                     .ConfigureAwait(false);
                 if (attempt.Failure is not { } failure)
                 {
-                    _endpoints.Succeeded(addressIndex);
+                    _endpoints.ReportSuccess(addressIndex);
                     operation.Ended(_endpoints[addressIndex], attempt.Status, errorType: null);
                     return attempt.Result.Value;
                 }
@@ -113,7 +113,7 @@ internal sealed partial class CallRunner : IDisposable
                 state.RecordFailure(failure, _endpoints[addressIndex]);
                 if (MaySucceedAtAnotherAddress(failure.Kind))
                 {
-                    state.NextAddress = _endpoints.MoveOn(addressIndex);
+                    state.NextAddressIndex = _endpoints.ReportFailureAndSelectNext(addressIndex);
                 }
 
                 TimeSpan delay = _backoff.GetDelay(state.Attempts, _endpoints.Count, failure.RetryAfter);
@@ -142,7 +142,7 @@ internal sealed partial class CallRunner : IDisposable
 
                 // With less time than a timer can measure, another attempt would time out at once. That would only make
                 // the outcome of a write unknown.
-                if (state.Remaining < Backoff.Min)
+                if (state.Remaining < Backoff.MinDelay)
                 {
                     throw Fail(call, state, operation);
                 }
@@ -152,7 +152,7 @@ internal sealed partial class CallRunner : IDisposable
         {
             // The caller canceled the call, or an argument is invalid.
             string? errorType = e is OperationCanceledException ? "cancelled" : e.GetType().FullName;
-            operation.Ended(_endpoints[state.NextAddress], status: null, errorType, e.Message);
+            operation.Ended(_endpoints[state.NextAddressIndex], status: null, errorType, e.Message);
             throw;
         }
     }
@@ -169,7 +169,7 @@ internal sealed partial class CallRunner : IDisposable
     /// Makes one attempt of a call, at one address. The response must begin within <paramref name="timeLimit"/>. Once
     /// it has begun, the deadline is extended by <paramref name="extraTimeForBody"/>.
     /// </summary>
-    public async Task<Attempt<T>> TryAsync<T>(
+    public async Task<Attempt<T>> AttemptAsync<T>(
         Call call,
         CallBearerToken bearerToken,
         int addressIndex,
@@ -229,7 +229,7 @@ internal sealed partial class CallRunner : IDisposable
                 }
                 finally
                 {
-                    response.Release();
+                    response.DisposeUnlessBodyIsOpened();
                 }
             }
         }
@@ -295,7 +295,7 @@ internal sealed partial class CallRunner : IDisposable
             FailureKind.NotSent => true,
             _ when call.HasSingleUseBody => false,
             FailureKind.NothingDone => call.RetryCondition != RetryCondition.IfNotSent,
-            FailureKind.Unknown => call.RetryCondition is RetryCondition.Always or RetryCondition.WithKey,
+            FailureKind.Unknown => call.RetryCondition is RetryCondition.Always or RetryCondition.WithIdempotencyKey,
             _ => false,
         };
 
@@ -325,7 +325,7 @@ internal sealed partial class CallRunner : IDisposable
             FailureKind.RejectedByPrimary => new DiststoreRequestException(message, failure.Cause),
             _ when mayBeApplied => new DiststoreOutcomeUnknownException(
                 $"{message.TrimEnd('.')}. One of the attempts may have been applied, or may still be.",
-                call.HasShortLivedKey ? null : call.IdempotencyKey,
+                call.HasShortLivedIdempotencyKey ? null : call.IdempotencyKey,
                 failure.Cause
             ),
             FailureKind.NotEvaluated => new DiststoreRequestException(message, failure.Cause),
@@ -386,7 +386,7 @@ internal sealed partial class CallRunner : IDisposable
 
         call.Position?.AddTo(request);
         // Tells the cluster that no retry follows after the call's timeout, so it can forget the idempotency key early.
-        if (call.HasShortLivedKey)
+        if (call.HasShortLivedIdempotencyKey)
         {
             double seconds = Math.Ceiling((call.Timeout ?? _options.Timeout).TotalSeconds);
             request.Headers.TryAddWithoutValidation(

@@ -27,14 +27,14 @@ internal sealed class EndpointSelector
     public int Count => _addresses.Length;
 
     /// <summary>The index of the address that works, as far as known.</summary>
-    public int Current => Volatile.Read(ref _currentIndex);
+    public int CurrentIndex => Volatile.Read(ref _currentIndex);
 
     public Uri this[int index] => _addresses[index];
 
     /// <summary>Returns the index of the address that a new call tries first.</summary>
-    public int Next()
+    public int SelectForNewCall()
     {
-        int current = Current;
+        int current = CurrentIndex;
         long failedAt = Volatile.Read(ref _firstAddressFailedAt);
         bool shouldRetryFirst = _prefersFirstAddress && current != 0 && _time.GetElapsedTime(failedAt) >= ReturnDelay;
         if (!shouldRetryFirst)
@@ -48,16 +48,16 @@ internal sealed class EndpointSelector
     }
 
     /// <summary>Reports that an address responded. If it is the preferred first one, all calls return to it.</summary>
-    public void Succeeded(int index)
+    public void ReportSuccess(int index)
     {
-        if (_prefersFirstAddress && index == 0 && Current != 0)
+        if (_prefersFirstAddress && index == 0 && CurrentIndex != 0)
         {
             Volatile.Write(ref _currentIndex, 0);
         }
     }
 
     /// <summary>Reports that an address failed, and returns the index of the one to try now.</summary>
-    public int MoveOn(int failedIndex)
+    public int ReportFailureAndSelectNext(int failedIndex)
     {
         if (failedIndex == 0)
         {

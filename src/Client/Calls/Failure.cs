@@ -37,7 +37,7 @@ internal sealed record Failure(FailureKind Kind, string Text)
     private const string TimeoutText = "The response timed out.";
 
     /// <summary>The problem code of the response (<see cref="DiststoreProblem"/>), or null.</summary>
-    public string? Problem { get; init; }
+    public string? ProblemCode { get; init; }
 
     public string? Detail { get; init; }
 
@@ -62,9 +62,9 @@ internal sealed record Failure(FailureKind Kind, string Text)
     {
         get
         {
-            if (Problem is not null)
+            if (ProblemCode is not null)
             {
-                return Problem;
+                return ProblemCode;
             }
 
             if (Status is { } status)
@@ -104,7 +104,7 @@ internal sealed record Failure(FailureKind Kind, string Text)
         string text = detail is null ? $"{response.Status} {code}" : $"{response.Status} {code}: {detail}";
         return new Failure(kind, text)
         {
-            Problem = problem?.Code,
+            ProblemCode = problem?.Code,
             Detail = detail,
             Status = response.Status,
             RetryAfter = response.RetryAfter,

@@ -14,7 +14,7 @@ internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddress)
     public int Attempts { get; private set; }
 
     /// <summary>The index of the address for the next attempt.</summary>
-    public int NextAddress { get; set; } = firstAddress;
+    public int NextAddressIndex { get; set; } = firstAddress;
 
     /// <summary>The time that the call has left.</summary>
     public TimeSpan Remaining { get; set; } = timeout;

@@ -12,7 +12,7 @@ namespace Diststore.Client;
 /// <param name="Failed">The indexes of the failed conditions of a transaction.</param>
 internal sealed record Problem(string Code, string? Detail, int[] Failed)
 {
-    public const string Namespace = "urn:diststore:problem:";
+    public const string TypePrefix = "urn:diststore:problem:";
 }
 
 /// <summary>A response is larger than the client accepts.</summary>
@@ -114,7 +114,7 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
     }
 
     /// <summary>Disposes the response, unless <see cref="OpenAsync"/> has passed that duty to its caller.</summary>
-    public void Release()
+    public void DisposeUnlessBodyIsOpened()
     {
         if (!_isBodyOpened)
         {
@@ -127,12 +127,12 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
     private static Problem? ParseProblem(byte[] body)
     {
         ProblemResponse? problem = JsonSerializer.Deserialize(body, ApiJson.Default.ProblemResponse);
-        if (problem?.Type is not { } type || !type.StartsWith(Problem.Namespace, StringComparison.Ordinal))
+        if (problem?.Type is not { } type || !type.StartsWith(Problem.TypePrefix, StringComparison.Ordinal))
         {
             return null;
         }
 
-        return new Problem(type[Problem.Namespace.Length..], problem.Detail, problem.Failed ?? []);
+        return new Problem(type[Problem.TypePrefix.Length..], problem.Detail, problem.Failed ?? []);
     }
 
     // Returns the body, or null if it is larger than limitBytes.

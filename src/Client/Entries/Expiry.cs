@@ -46,12 +46,12 @@ public readonly record struct Expiry
     /// <summary>
     /// The time to live in seconds, as the API's <c>ttl</c>. Null unless <see cref="After"/> made this.
     /// </summary>
-    internal string? Seconds =>
+    internal string? TimeToLiveText =>
         _timeToLive is { } timeToLive
             ? ((decimal)timeToLive.Ticks / TimeSpan.TicksPerSecond).ToString("0.#######", CultureInfo.InvariantCulture)
             : null;
 
     /// <summary>The time of expiry, as the API's <c>expiresAt</c>. Null unless <see cref="At"/> made this.</summary>
-    internal string? Timestamp =>
+    internal string? ExpiresAtText =>
         _expiresAt?.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 }

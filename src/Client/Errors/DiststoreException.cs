@@ -7,7 +7,7 @@ public abstract class DiststoreException : Exception
         : base(message, cause) { }
 
     /// <summary>The <see cref="DiststoreProblem"/> in the last response, or null.</summary>
-    public string? Problem => Failure?.Problem;
+    public string? Problem => Failure?.ProblemCode;
 
     /// <summary>The description in the last response, or null.</summary>
     public string? Detail => Failure?.Detail;
@@ -77,7 +77,7 @@ public sealed class DiststoreChangesGoneException : DiststoreException
         : base(message, cause: null)
     {
         Id = id;
-        Failure = new Failure(FailureKind.NotEvaluated, message) { Problem = DiststoreProblem.Gone, Status = 410 };
+        Failure = new Failure(FailureKind.NotEvaluated, message) { ProblemCode = DiststoreProblem.Gone, Status = 410 };
     }
 
     /// <summary>The resume token after which changes were requested, or null if the watch began without one.</summary>

@@ -103,7 +103,7 @@ public sealed class DiststoreLease : IAsyncDisposable
             // the release.
             await _renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             _lost.Dispose();
-            await _value.TryDeleteAsync(_client, _version).ConfigureAwait(false);
+            await _value.DeleteIfPossibleAsync(_client, _version).ConfigureAwait(false);
         }
     }
 
@@ -159,7 +159,7 @@ public sealed class DiststoreLease : IAsyncDisposable
         {
             Condition = WriteCondition.IfVersion(version),
             ContentType = MediaTypes.Json,
-            Timeout = _value.WriteTimeout,
+            Timeout = _value.CallTimeout,
         };
         WriteResult result = await _client.PutAsync(Key, Value, options, Lost).ConfigureAwait(false);
         if (!result.IsApplied)

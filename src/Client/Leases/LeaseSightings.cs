@@ -15,7 +15,7 @@ internal sealed class LeaseSightings(TimeProvider time, int maxKeys = LeaseSight
     /// Records that a lease was just read, and returns how much longer its version must stay unchanged before this
     /// client may take it over. The result is zero or negative if the term has passed.
     /// </summary>
-    public TimeSpan RemainingTerm(DiststoreEntry entry)
+    public TimeSpan RecordAndGetRemainingTerm(DiststoreEntry entry)
     {
         TimeSpan term = LeaseValue.ReadTerm(entry);
         long now = time.GetTimestamp();

@@ -48,7 +48,7 @@ internal sealed class LeaseValue
     /// The timeout of each call for this lease, also of reads. It is a third of the term, so that there is time to try
     /// another server if one does not respond.
     /// </summary>
-    public TimeSpan WriteTimeout => Term / 3;
+    public TimeSpan CallTimeout => Term / 3;
 
     /// <summary>Returns true if the entry has this value, so that this contender has written it.</summary>
     public bool IsValueOf(DiststoreEntry entry) => entry.Value.Span.SequenceEqual(Bytes.Span);
@@ -76,7 +76,7 @@ internal sealed class LeaseValue
     /// </summary>
     public async Task<EntryVersion?> ReadVersionAsync(DiststoreClient client, CancellationToken cancellationToken)
     {
-        ReadOptions options = ReadOptions.Strong with { Timeout = WriteTimeout };
+        ReadOptions options = ReadOptions.Strong with { Timeout = CallTimeout };
         DiststoreEntry? entry = await client.GetAsync(Key, options, cancellationToken).ConfigureAwait(false);
         return entry is not null && IsValueOf(entry) ? entry.Version : null;
     }
@@ -89,7 +89,7 @@ internal sealed class LeaseValue
     /// </remarks>
     /// <param name="client">The client.</param>
     /// <param name="version">The version of the entry with this value, or null to read it first.</param>
-    public async Task TryDeleteAsync(DiststoreClient client, EntryVersion? version)
+    public async Task DeleteIfPossibleAsync(DiststoreClient client, EntryVersion? version)
     {
         try
         {
@@ -106,7 +106,7 @@ internal sealed class LeaseValue
                 var options = new WriteOptions
                 {
                     Condition = WriteCondition.IfVersion(ownVersion),
-                    Timeout = WriteTimeout,
+                    Timeout = CallTimeout,
                 };
                 WriteResult result = await client.DeleteAsync(Key, options).ConfigureAwait(false);
                 if (result.Status != WriteStatus.ConditionFailed)

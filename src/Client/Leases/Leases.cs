@@ -115,7 +115,7 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
 
         // The value is this contender's own if an earlier write was applied, but its response was lost.
         bool isOwn = value.IsValueOf(entry);
-        TimeSpan wait = isOwn ? TimeSpan.Zero : _sightings.RemainingTerm(entry);
+        TimeSpan wait = isOwn ? TimeSpan.Zero : _sightings.RecordAndGetRemainingTerm(entry);
         if (wait > TimeSpan.Zero)
         {
             return (Condition: null, wait);
@@ -138,7 +138,7 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         {
             Condition = condition,
             ContentType = MediaTypes.Json,
-            Timeout = value.WriteTimeout,
+            Timeout = value.CallTimeout,
         };
         WriteResult result;
         try
@@ -149,7 +149,7 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         {
             // The canceled write may have been applied, so its value is deleted in the background. Otherwise the next
             // contender would wait for the whole term.
-            _ = value.TryDeleteAsync(client, version: null);
+            _ = value.DeleteIfPossibleAsync(client, version: null);
             throw;
         }
 

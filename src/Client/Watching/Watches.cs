@@ -47,7 +47,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     {
         string query = Query(watch);
         string? since = watch.Since;
-        int addressIndex = runner.Endpoints.Current;
+        int addressIndex = runner.Endpoints.CurrentIndex;
         long lastLineAt = runner.Time.GetTimestamp();
         for (int attempt = 1; ; attempt++)
         {
@@ -93,7 +93,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 }
             }
 
-            addressIndex = runner.Endpoints.MoveOn(addressIndex);
+            addressIndex = runner.Endpoints.ReportFailureAndSelectNext(addressIndex);
             // attempt is 0 if this connection has delivered a line. The delay is then that after a first failure.
             TimeSpan delay = runner.Backoff.GetDelay(Math.Max(attempt, 1), runner.Endpoints.Count, failure?.RetryAfter);
             TimeSpan silence = runner.Time.GetElapsedTime(lastLineAt) + delay;
@@ -265,7 +265,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 TimeSpan delay = runner.Backoff.GetDelay(attempts, runner.Endpoints.Count, e.Failure?.RetryAfter);
                 TimeSpan silence = runner.Time.GetElapsedTime(started) + delay;
                 remaining = MaxSilence - silence;
-                if (remaining < Backoff.Min)
+                if (remaining < Backoff.MinDelay)
                 {
                     throw SilenceError(silence, e.Failure, e.Address, attempts);
                 }
@@ -293,9 +293,9 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             MediaTypes.JsonLines
         );
 
-        ClientInstruments.Operation operation = runner.Start(call);
+        ClientInstruments.Operation operation = runner.StartMeasuring(call);
         Attempt<Connection> result = await runner
-            .TryAsync(call, new CallBearerToken(), addressIndex, timeLimit, ParseAsync, cancellationToken)
+            .AttemptAsync(call, new CallBearerToken(), addressIndex, timeLimit, ParseAsync, cancellationToken)
             .ConfigureAwait(false);
         Failure? failure = result.Failure;
         operation.Ended(runner.Endpoints[addressIndex], result.Status, failure?.ErrorType, failure?.Text);

@@ -99,13 +99,13 @@ public sealed class DiststoreTransaction
 
     private DiststoreTransaction AddOperation(string key, OperationBody operation, Expiry expiry = default)
     {
-        if (expiry.Seconds is { } seconds)
+        if (expiry.TimeToLiveText is { } seconds)
         {
             // Parses the text, because the JSON must have the time to live as a number.
             operation = operation with { Ttl = decimal.Parse(seconds, CultureInfo.InvariantCulture) };
         }
 
-        Add(_operations, MaxOperations, _operationKeys, key, operation with { ExpiresAt = expiry.Timestamp });
+        Add(_operations, MaxOperations, _operationKeys, key, operation with { ExpiresAt = expiry.ExpiresAtText });
         return this;
     }
 

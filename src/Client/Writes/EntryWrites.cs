@@ -66,7 +66,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         CancellationToken cancellationToken
     )
     {
-        string ttlQuery = options?.ExpiryIfCreated is { } given ? $"&ttl={Expiry.After(given).Seconds}" : "";
+        string ttlQuery = options?.ExpiryIfCreated is { } given ? $"&ttl={Expiry.After(given).TimeToLiveText}" : "";
         string target = string.Create(
             CultureInfo.InvariantCulture,
             $"{EntryReads.KeyPath}{Keys.ToSegment(key)}?add={by}{ttlQuery}"
@@ -198,12 +198,12 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
 
     private static string ExpiryQuery(Expiry expiry)
     {
-        if (expiry.Seconds is { } seconds)
+        if (expiry.TimeToLiveText is { } seconds)
         {
             return $"?ttl={seconds}";
         }
 
-        return expiry.Timestamp is { } time ? $"?expiresAt={Keys.Escape(time)}" : "";
+        return expiry.ExpiresAtText is { } time ? $"?expiresAt={Keys.Escape(time)}" : "";
     }
 
     private static Call CreateCall(
@@ -218,7 +218,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     {
         string? idempotencyKey = IdempotencyKeys.Of(options);
         bool isGeneratedByClient = idempotencyKey is not null && options?.IdempotencyKey is null;
-        RetryCondition retryCondition = idempotencyKey is null ? RetryCondition.IfNothingDone : RetryCondition.WithKey;
+        RetryCondition retryCondition = idempotencyKey is null ? RetryCondition.IfNothingDone : RetryCondition.WithIdempotencyKey;
         return new Call(operation, method, target, retryCondition)
         {
             Content = content,
@@ -229,7 +229,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
             // The cluster may soon forget a generated idempotency key, because only this call uses it. A body that can
             // be sent only once is the exception: the client cannot retry it, so the caller gets the idempotency key in
             // the exception, and may repeat the call with it later.
-            HasShortLivedKey = isGeneratedByClient && !hasSingleUseBody,
+            HasShortLivedIdempotencyKey = isGeneratedByClient && !hasSingleUseBody,
             Timeout = options?.Timeout,
         };
     }

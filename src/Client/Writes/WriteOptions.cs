@@ -61,8 +61,8 @@ public sealed record WriteCondition
 {
     private WriteCondition(string header, string value)
     {
-        Header = header;
-        Value = value;
+        HeaderName = header;
+        HeaderValue = value;
     }
 
     /// <summary>The key does not exist.</summary>
@@ -72,10 +72,10 @@ public sealed record WriteCondition
     public static WriteCondition IfExists { get; } = new("If-Match", "*");
 
     /// <summary>The name of the HTTP header that states the condition.</summary>
-    internal string Header { get; }
+    internal string HeaderName { get; }
 
     /// <summary>The value of that header: an entity tag, or <c>*</c> for any version.</summary>
-    internal string Value { get; }
+    internal string HeaderValue { get; }
 
     /// <summary>The key has this version.</summary>
     public static WriteCondition IfVersion(EntryVersion version) => new("If-Match", version.ToEntityTag());

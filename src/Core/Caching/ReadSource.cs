@@ -52,7 +52,7 @@ internal sealed record ReadSource(
     /// Returns the current time on the primary's clock: exact on the primary, an upper bound on the secondary;
     /// <see langword="null"/> if it is unknown. Entries that expire cannot be served without it.
     /// </summary>
-    public DateTimeOffset? PrimaryNow(TimeProvider time) =>
+    public DateTimeOffset? ReadPrimaryClock(TimeProvider time) =>
         Kind == ReadSourceKind.StoreAsPrimary ? time.GetUtcNow() : Clock?.UpperBound(time);
 }
 

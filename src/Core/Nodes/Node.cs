@@ -191,7 +191,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     }
 
     /// <inheritdoc/>
-    public Availability Availability => _observer.Now;
+    public Availability Availability => _observer.LatestAvailability;
 
     /// <inheritdoc/>
     public bool HasLostPrimary => Availability.HasLostPrimary;
@@ -213,7 +213,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// Thread-safe.
     /// </summary>
     public SyncEstimate? SyncProgress =>
-        _roleManager.Learner is { } learner && _observer.Primary is { } primary
+        _roleManager.Learner is { } learner && _observer.PrimaryReply is { } primary
             ? learner.Progress.Estimate(primary.Keys, primary.Applied.Sequence)
             : null;
 
@@ -492,7 +492,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<MasterReply> ScrubAsync() =>
         _context.OnSchedulerAsync(() =>
         {
-            _roleManager.Scrubber.Request();
+            _roleManager.Scrubber.RequestPass();
             return Task.FromResult(new MasterReply(Granted: true, View: null));
         });
 
@@ -559,7 +559,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query) =>
-        _context.OnSchedulerAsync(() => _snapshotSessions.HandleAsync(query));
+        _context.OnSchedulerAsync(() => _snapshotSessions.ReadFirstPartAsync(query));
 
     /// <inheritdoc/>
     public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) =>
@@ -692,7 +692,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _context.RunInBackground(_observer.RunAsync());
         _context.RunInBackground(_poller.RunAsync());
         _context.RunInBackground(_cleanup.RunAsync());
-        _context.RunInBackground(_cleanup.RunPurgeAsync());
+        _context.RunInBackground(_cleanup.RunIdempotencyPurgeAsync());
         _context.RunInBackground(_repair.RunAsync());
         _context.RunInBackground(_roleManager.Scrubber.RunAsync());
     }

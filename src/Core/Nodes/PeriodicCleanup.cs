@@ -30,7 +30,7 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
     }
 
     /// <summary>Purges expired idempotency records until the node stops.</summary>
-    public async Task RunPurgeAsync()
+    public async Task RunIdempotencyPurgeAsync()
     {
         while (true)
         {

@@ -39,7 +39,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     public Guid Incarnation { get; } = RandomIds.Create(context.Random);
 
     /// <summary>The voters that did not answer the last call. Thread-safe.</summary>
-    public IReadOnlyList<VoterId> Silent => _silentVoters;
+    public IReadOnlyList<VoterId> SilentVoters => _silentVoters;
 
     /// <summary>
     /// Reads the current value without a Paxos round. Returns null if no majority agrees on a value, or if the voters
@@ -145,7 +145,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
         bool isChosenAlready = ReferenceEquals(next, newest) && IsChosen(asked, promises);
         if (!isChosenAlready)
         {
-            IReadOnlyDictionary<Guid, long> counts = ownVoter.CountsOf(next.Voters);
+            IReadOnlyDictionary<Guid, long> counts = ownVoter.WriteCountsOf(next.Voters);
             var allCallsEnded = new TaskCompletionSource();
             VoterReply[] accepted = await AskAsync(
                 asked,
@@ -172,7 +172,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     private async Task SendCountsAsync(VoterSet asked, VoterSet next, Task allCallsEnded)
     {
         await allCallsEnded;
-        IReadOnlyDictionary<Guid, long> counts = ownVoter.CountsOf(next);
+        IReadOnlyDictionary<Guid, long> counts = ownVoter.WriteCountsOf(next);
         await AskAsync(asked, (voter, id) => voter.KeepCountsAsync(id, counts));
     }
 
@@ -202,7 +202,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     {
         string[] addresses = [.. context.Listed.Union(AddressesIn(ownVoter.NewestKnown))];
         VoterInfo?[] replies = await Task.WhenAll(addresses.Select(address => DescribeAsync(address, asking)));
-        string[] furtherAddresses = [.. AddressesIn(FindNewest(replies)).Except(addresses)];
+        string[] furtherAddresses = [.. AddressesIn(FindNewestVoters(replies)).Except(addresses)];
         if (furtherAddresses.Length > 0)
         {
             VoterInfo?[] furtherReplies = await Task.WhenAll(furtherAddresses.Select(address => DescribeAsync(address, asking)));
@@ -274,7 +274,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     public string AddressOf(VoterId voter) => _newAddresses.GetValueOrDefault(voter, voter.Address);
 
     /// <summary>Returns the newest voters that this process or any of the others knows.</summary>
-    public KnownVoters? FindNewest(IEnumerable<VoterInfo?> others) =>
+    public KnownVoters? FindNewestVoters(IEnumerable<VoterInfo?> others) =>
         others
             .Select(static info => info?.Known)
             .Append(ownVoter.NewestKnown)
@@ -304,7 +304,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     }
 
     /// <summary>Returns why there is no majority of the voters, and what an operator can do.</summary>
-    public async Task<string> ExplainAsync(VoterSet voters)
+    public async Task<string> ExplainNoMajorityAsync(VoterSet voters)
     {
         VoterId[] all = [.. voters.All];
         VoterInfo?[] found = await Task.WhenAll(all.Select(voter => DescribeAsync(voter.Address, Guid.Empty)));
@@ -332,7 +332,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
         }
 
         string text = "no majority of the voters answers";
-        if (ownVoter.Problem is { } problem)
+        if (ownVoter.SaveError is { } problem)
         {
             text += $"; the voter of this node cannot write its state: {problem}";
         }
@@ -385,13 +385,13 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     private async Task<VoterSet> FindVotersAsync()
     {
         VoterInfo?[] found = await DescribeAllAsync(Guid.Empty);
-        if (FindNewest(found) is { } newest)
+        if (FindNewestVoters(found) is { } newest)
         {
             _newAddresses = FindNewAddresses(newest.Voters);
             return newest.Voters;
         }
 
-        if (ownVoter.Problem is { } problem)
+        if (ownVoter.SaveError is { } problem)
         {
             throw new MetadataUnavailableException($"the voter of this node cannot write its state: {problem}");
         }
@@ -498,7 +498,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
             OnContact(voter, hasAnswered);
             if (hasAnswered)
             {
-                ownVoter.OnCount(voter.Id, reply!.Syncs);
+                ownVoter.RememberWriteCount(voter.Id, reply!.Syncs);
                 _highestBallotNumber = Math.Max(_highestBallotNumber, reply.Promised.Number);
                 if (reply.IsGranted)
                 {

@@ -84,7 +84,7 @@ public sealed partial class Voter : IVoter
     {
         get
         {
-            IReadOnlyList<VoterId> silent = _proposer.Silent;
+            IReadOnlyList<VoterId> silent = _proposer.SilentVoters;
             VoterSet? known = Known?.Voters;
             VoterId? own = known?.Members.FirstOrDefault(voter => voter.Id == Id);
             if (known is null || own is null)
@@ -121,7 +121,7 @@ public sealed partial class Voter : IVoter
     internal Guid MetadataId => _state.Register;
 
     /// <summary>The error of the last write of the state; <see langword="null"/> if it succeeded.</summary>
-    internal string? Problem { get; private set; }
+    internal string? SaveError { get; private set; }
 
     private Guid Id => _state.Id;
 
@@ -161,7 +161,7 @@ public sealed partial class Voter : IVoter
 
         if (value is null)
         {
-            throw new MetadataUnavailableException(await _proposer.ExplainAsync(NewestKnown!.Voters));
+            throw new MetadataUnavailableException(await _proposer.ExplainNoMajorityAsync(NewestKnown!.Voters));
         }
 
         VoterSet voters = value.Voters;
@@ -321,10 +321,10 @@ public sealed partial class Voter : IVoter
     }
 
     /// <summary>Remembers the write count of a voter.</summary>
-    internal void OnCount(Guid voter, long writeCount) => _writeCounts[voter] = Math.Max(writeCount, _writeCounts.GetValueOrDefault(voter));
+    internal void RememberWriteCount(Guid voter, long writeCount) => _writeCounts[voter] = Math.Max(writeCount, _writeCounts.GetValueOrDefault(voter));
 
     /// <summary>Returns the write counts of these voters, as far as this process knows.</summary>
-    internal IReadOnlyDictionary<Guid, long> CountsOf(VoterSet voters) =>
+    internal IReadOnlyDictionary<Guid, long> WriteCountsOf(VoterSet voters) =>
         _writeCounts.Where(count => voters.All.Any(voter => voter.Id == count.Key)).ToDictionary();
 
     private string CurrentAddressOf(VoterId voter) => voter.Id == Id ? _context.Address : _proposer.AddressOf(voter);
@@ -335,7 +335,7 @@ public sealed partial class Voter : IVoter
     {
         foreach ((Guid voter, long writeCount) in counts)
         {
-            OnCount(voter, writeCount);
+            RememberWriteCount(voter, writeCount);
         }
 
         IEnumerable<Guid> acceptedVoters = _state.Value?.Voters.All.Select(static voter => voter.Id) ?? [];
@@ -400,7 +400,7 @@ public sealed partial class Voter : IVoter
             return true; // an operator has started a new generation meanwhile
         }
 
-        VoterSet? newest = _proposer.FindNewest(found)?.Voters;
+        VoterSet? newest = _proposer.FindNewestVoters(found)?.Voters;
         bool isRestored = HasForgottenChange(remembered, newest) || found.Any(info => info.Syncs > _state.Syncs);
         if (isRestored)
         {
@@ -480,7 +480,7 @@ public sealed partial class Voter : IVoter
         }
         catch (Exception exception)
         {
-            Problem = exception.Message;
+            SaveError = exception.Message;
             if (_saveFailures.OnFailure(exception.Message))
             {
                 LogNotSaved(exception.Message);
@@ -490,7 +490,7 @@ public sealed partial class Voter : IVoter
         }
 
         _savedState = next;
-        Problem = null;
+        SaveError = null;
         _saveFailures.OnSuccess();
         return true;
     }

@@ -81,7 +81,7 @@ internal static class FailoverPolicy
     }
 
     /// <summary>Returns a restart reservation for a master that stops, or null if it cannot have one.</summary>
-    public static RestartReservation? TryReserve(
+    public static RestartReservation? CreateReservationIfPossible(
         MasterView view,
         MasterId master,
         FailureDetector detector,

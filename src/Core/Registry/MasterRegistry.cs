@@ -186,7 +186,7 @@ public sealed class MasterRegistry : IRegistry
         }
 
         FailureDetector detector = _detector.WithReplies(replies, _transport.Members, Now);
-        RestartReservation? reservation = stops ? FailoverPolicy.TryReserve(view, master, detector, _settings) : null;
+        RestartReservation? reservation = stops ? FailoverPolicy.CreateReservationIfPossible(view, master, detector, _settings) : null;
         if (reservation is null)
         {
             MasterView replaced = FailoverPolicy.NextView(view, view.Primary, detector);
@@ -617,7 +617,7 @@ public sealed class MasterRegistry : IRegistry
         Guid cluster = stored.View?.ClusterIdentity ?? clusterOfNode;
         Dictionary<string, PingReply> writableNodes = ClusterIdentity.ExcludeForeign(cluster, replies.WritableNodes);
         Dictionary<string, PingReply> allNodes = ClusterIdentity.ExcludeForeign(cluster, replies.AllNodes);
-        OperatorReply? problem = ViewRecovery.FindForceProblem(
+        OperatorReply? problem = ViewRecovery.FindForcedElectionRefusal(
             node,
             acceptsDataLoss,
             stored.View,

@@ -82,7 +82,7 @@ internal static class ViewRecovery
     /// </param>
     /// <param name="writableNodes">The replies of nodes whose store accepts writes.</param>
     /// <param name="allNodes">The replies of all nodes, including those whose disk has failed.</param>
-    public static OperatorReply? FindForceProblem(
+    public static OperatorReply? FindForcedElectionRefusal(
         string node,
         bool acceptsDataLoss,
         MasterView? stored,

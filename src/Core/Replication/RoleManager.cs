@@ -116,7 +116,7 @@ internal sealed class RoleManager
     /// It is called when another master becomes the required acknowledger. Until then no node could replace this
     /// primary, so its data counted as always current.
     /// </summary>
-    public void EndAlwaysCurrent()
+    public void StartAgingData()
     {
         if (_readSource.CurrentAsOf == FreshnessTimestamp.Always)
         {
@@ -162,7 +162,7 @@ internal sealed class RoleManager
     /// Makes <see cref="Changes"/> reach <paramref name="applied"/>. If they end before it, the changes in between are
     /// unknown. So they are cleared, and begin again at the store's applied position.
     /// </summary>
-    public void ExtendChangesTo(LogPosition applied)
+    public void ResetChangesIfBehind(LogPosition applied)
     {
         if (Changes.End.Sequence < applied.Sequence)
         {
@@ -187,8 +187,8 @@ internal sealed class RoleManager
         _context.Log.Acting(role, view);
         if (role == NodeRole.Secondary && Learner is { } learner)
         {
-            _context.Log.InSync(view.Primary.Name, learner.Age, learner.EntriesTaken);
-            _context.Events.InSync(learner.EntriesTaken, learner.Age);
+            _context.Log.InSync(view.Primary.Name, learner.Age, learner.EntriesReceived);
+            _context.Events.InSync(learner.EntriesReceived, learner.Age);
         }
         else if (role == NodeRole.Primary && formerRole is (NodeRole.Secondary or NodeRole.Learner))
         {
@@ -252,7 +252,7 @@ internal sealed class RoleManager
     {
         if (Primary is null)
         {
-            ExtendChangesTo(_context.Store.State.Applied);
+            ResetChangesIfBehind(_context.Store.State.Applied);
             Primary = new PrimaryRole(_context, this, view, _onApplied);
             Primary.Start();
         }

@@ -51,7 +51,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
     public bool IsActiveIn(long epoch) => Active?.Epoch == epoch;
 
     /// <summary>Returns whether this node acts in the view of that epoch and knows no newer one.</summary>
-    public bool IsCurrentIn(long epoch) => Active?.Epoch == epoch && Newest?.Epoch == epoch;
+    public bool IsActiveAndNewest(long epoch) => Active?.Epoch == epoch && Newest?.Epoch == epoch;
 
     /// <summary>Adopts a view if it is newer than all known ones and does not conflict with this node's data.</summary>
     public void Adopt(MasterView view)

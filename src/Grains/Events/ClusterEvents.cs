@@ -100,7 +100,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
 
     private IEnumerable<Measurement<double>> MeasureLastBackup()
     {
-        if (_eventLog.LatestOf(EventRecorder.BackupKind) is not { } last)
+        if (_eventLog.LatestTimeOf(EventRecorder.BackupKind) is not { } last)
         {
             return [];
         }

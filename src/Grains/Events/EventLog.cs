@@ -113,7 +113,7 @@ public sealed class EventLog
     }
 
     /// <summary>Returns the time of the latest event of a kind, or <see langword="null"/>.</summary>
-    internal DateTimeOffset? LatestOf(string kind)
+    internal DateTimeOffset? LatestTimeOf(string kind)
     {
         lock (_lock)
         {

@@ -13,7 +13,7 @@ internal sealed class TokenAuthenticator(IReadOnlyList<string> adminTokens, Toke
     private readonly BearerTokens _adminTokens = new(adminTokens);
 
     /// <summary>True if no tokens are configured, so every request is allowed.</summary>
-    public bool IsOpen => _isOpen;
+    public bool AllowsEveryRequest => _isOpen;
 
     /// <summary>
     /// Returns whether an <c>Authorization</c> header has the token of an administrator, or none is needed.

@@ -177,7 +177,7 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
                 }
 
                 // If the candidate has received a request meanwhile, this fails and the loop chooses again.
-                if (candidate.TryClose())
+                if (candidate.TryClaimForClosing())
                 {
                     replaced = candidate;
                 }

@@ -15,7 +15,7 @@ internal sealed class ConnectionStats
     /// <summary>
     /// The name of the last request's access token; null without one. Written under the lock of RequestStats.
     /// </summary>
-    public string? Token { get; set; }
+    public string? TokenName { get; set; }
 
     /// <summary>Adds to the number of keys that were read.</summary>
     public void AddReads(int keys) => Interlocked.Add(ref _reads, keys);

@@ -33,7 +33,7 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
     public HttpScheduler(int? maxWorkers = null)
     {
         _maxWorkers = maxWorkers ?? Math.Max(1, Environment.ProcessorCount - 1);
-        _runOrEnqueue = new SchedulerAwaitable(Add);
+        _runOrEnqueue = new SchedulerAwaitable(RunOrEnqueue);
         _alwaysEnqueue = new SchedulerAwaitable(Enqueue);
     }
 
@@ -74,7 +74,7 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
     /// Queues a work item. If this queue and that of the pool are empty, the item runs on the calling thread. That is
     /// faster than waking another one.
     /// </summary>
-    public void Add(Action work)
+    public void RunOrEnqueue(Action work)
     {
         if (_work.IsEmpty && ThreadPool.PendingWorkItemCount == 0 && TryReserveWorker())
         {

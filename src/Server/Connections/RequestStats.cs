@@ -75,13 +75,13 @@ internal sealed class RequestStats : IRequestStats
     /// </summary>
     public void SetToken(ConnectionStats connection, string? token)
     {
-        if (!ReferenceEquals(connection.Token, token))
+        if (!ReferenceEquals(connection.TokenName, token))
         {
             // A proxy can use one connection for several clients. Requests that still run count for the new token.
             lock (_lock)
             {
                 Collect(connection, decayFactor: 1);
-                connection.Token = token;
+                connection.TokenName = token;
             }
         }
     }
@@ -113,7 +113,7 @@ internal sealed class RequestStats : IRequestStats
 
         if (!isWrite && keys.Length > 1)
         {
-            OnKeys(connection, keys);
+            OnManyKeysRead(connection, keys);
         }
 
         int weight = NextWeight(isWrite);
@@ -141,7 +141,7 @@ internal sealed class RequestStats : IRequestStats
     /// Counts and samples the keys of a request that reads many. The request itself is counted elsewhere as one read,
     /// so this adds one read less than there are keys.
     /// </summary>
-    public void OnKeys(ConnectionStats connection, string[] keys)
+    public void OnManyKeysRead(ConnectionStats connection, string[] keys)
     {
         connection.AddReads(keys.Length - 1);
         foreach (string key in keys)
@@ -269,7 +269,7 @@ internal sealed class RequestStats : IRequestStats
         RequestCounts counts = connection.Collect();
         if (counts.Writes > 0)
         {
-            string token = connection.Token ?? "";
+            string token = connection.TokenName ?? "";
             _writesByToken[token] = _writesByToken.GetValueOrDefault(token) + (long)counts.Writes;
         }
 

@@ -104,7 +104,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     /// Returns true if the caller may abort the connection: it has no request, no valid token, or a stalled client. If
     /// it has no request, it accepts none from now on. This method does not close the socket.
     /// </summary>
-    public bool TryClose()
+    public bool TryClaimForClosing()
     {
         bool hadNoRequest = Interlocked.CompareExchange(ref _runningRequests, Closed, 0) == 0;
         return hadNoRequest || !IsAuthenticated || StalledSince is not null;

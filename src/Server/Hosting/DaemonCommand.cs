@@ -130,7 +130,7 @@ public abstract class DaemonCommand : Command
             // The errors quote only the name, because the value can be a secret.
             string name = argument.Split('=', ' ')[0];
             string[] segments = name["--".Length..].Split(':');
-            if (segments.Length < 2 || !SettingsSources.IsSection(segments[0]))
+            if (segments.Length < 2 || !SettingsSources.IsKnownSection(segments[0]))
             {
                 throw new ConfigurationException($"Unknown argument '{name}'. See --help.");
             }

@@ -20,7 +20,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     internal long HeldBytes { get; set; }
 
     /// <summary>True if the limiter has cancelled the transfer, because the client was too slow.</summary>
-    public bool HasEnded => _tooSlow?.IsCancellationRequested == true;
+    public bool WasTooSlow => _tooSlow?.IsCancellationRequested == true;
 
     /// <summary>Adds <paramref name="bytes"/> to the reservation. Returns false if they do not fit.</summary>
     public bool TryAcquire(long bytes) => memory.TryAcquire(this, bytes);
@@ -29,7 +29,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     /// Raises the reservation to a total of <paramref name="totalBytes"/>, unless it has that much already. Returns
     /// false if the additional bytes do not fit.
     /// </summary>
-    public bool TryHold(long totalBytes) => totalBytes <= HeldBytes || memory.TryAcquire(this, totalBytes - HeldBytes);
+    public bool TryGrowTo(long totalBytes) => totalBytes <= HeldBytes || memory.TryAcquire(this, totalBytes - HeldBytes);
 
     /// <summary>
     /// Waits in a queue until the bytes fit, then reserves them. Returns false after <paramref name="timeout"/>.
@@ -120,7 +120,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     internal bool IsSlow(TimeProvider time, long now)
     {
         TimeSpan window = time.GetElapsedTime(_windowStart, now);
-        if (window < MemoryLimiter.GracePeriod)
+        if (window < MemoryLimiter.RateWindow)
         {
             return false;
         }

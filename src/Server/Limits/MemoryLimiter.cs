@@ -27,7 +27,7 @@ internal enum MemoryUse
 /// with <c>ApiProblem.Busy</c>. Only reads (<c>MemoryWait</c>) and streams that hold no memory can wait.</item>
 /// <item>Memory is scarce if more than half is reserved, and for <see cref="ScarcityPeriod"/> after a reservation
 /// did not fit. Then a client is disconnected if it was slower than <see cref="MinBytesPerSecond"/> during
-/// <see cref="GracePeriod"/>.</item>
+/// <see cref="RateWindow"/>.</item>
 /// </list>
 /// Health checks, metrics and cluster routes reserve nothing, so they always respond. Thread-safe.
 /// </summary>
@@ -48,7 +48,7 @@ internal sealed class MemoryLimiter : IDisposable
     /// <summary>
     /// The minimum time over which a client's transfer rate is measured. So no client is found too slow earlier.
     /// </summary>
-    public static readonly TimeSpan GracePeriod = TimeSpan.FromSeconds(10);
+    public static readonly TimeSpan RateWindow = TimeSpan.FromSeconds(10);
 
     /// <summary>The time for which memory counts as scarce after a reservation did not fit.</summary>
     public static readonly TimeSpan ScarcityPeriod = TimeSpan.FromSeconds(5);

@@ -87,7 +87,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public string Prefix => _principal?.Prefix ?? "";
 
-    public bool RequiresToken => !_services.Tokens.IsOpen;
+    public bool RequiresToken => !_services.Tokens.AllowsEveryRequest;
 
     public CancellationToken Disconnected => _connection.ConnectionClosed;
 
@@ -252,7 +252,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
         _principal = principal;
         // If the server requires no token, each client has all rights.
-        Rights = _services.Tokens.IsOpen ? Rights.Admin : RightsOf(principal);
+        Rights = _services.Tokens.AllowsEveryRequest ? Rights.Admin : RightsOf(principal);
         bool isAuthenticated = Rights != Rights.None;
         _tracked.IsAuthenticated = isAuthenticated;
         _reader.IsTrusted = isAuthenticated;
@@ -636,6 +636,6 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
         // This reserves the whole total, without subtracting ReservationExemptBytes. So the total can grow by that much
         // before this method needs the MemoryLimiter, and its lock, again.
-        return lease.TryHold(totalBytes);
+        return lease.TryGrowTo(totalBytes);
     }
 }

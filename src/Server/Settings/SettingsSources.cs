@@ -25,7 +25,7 @@ internal static class SettingsSources
         {
             IConfiguration file = ConfigFile.Read(source: "--config", path);
             IConfigurationSection? unknown = file.GetChildren()
-                .FirstOrDefault(static section => !IsSection(section.Key));
+                .FirstOrDefault(static section => !IsKnownSection(section.Key));
             if (unknown is not null)
             {
                 throw new ConfigurationException(
@@ -40,7 +40,7 @@ internal static class SettingsSources
     }
 
     /// <summary>Returns whether this is the name of a known section.</summary>
-    public static bool IsSection(string name) => name.ToUpperInvariant() is "DISTSTORE" or "LOGGING";
+    public static bool IsKnownSection(string name) => name.ToUpperInvariant() is "DISTSTORE" or "LOGGING";
 
     // Returns all settings of a source, to copy them. AddConfiguration is not used, because it would skip empty values.
     // Then an empty Security:Tokens would leave the API open, but it must be an error.
@@ -58,7 +58,7 @@ internal static class SettingsSources
                 section.StartsWith("dis", StringComparison.OrdinalIgnoreCase)
                 && section.EndsWith("tore", StringComparison.OrdinalIgnoreCase);
             bool hasSection = section != name;
-            if (hasSection && resemblesDiststore && !IsSection(section))
+            if (hasSection && resemblesDiststore && !IsKnownSection(section))
             {
                 throw new ConfigurationException(
                     $"The environment variable {name} is misspelt. Settings begin with Diststore__."

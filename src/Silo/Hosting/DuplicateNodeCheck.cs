@@ -24,7 +24,7 @@ internal sealed class DuplicateNodeCheck(
 )
 {
     /// <summary>The limit for waiting until a former incarnation of this node has ended or is declared dead.</summary>
-    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
+    public static readonly TimeSpan FormerIncarnationTimeout = TimeSpan.FromSeconds(30);
 
     // A node of another name that does not reply may have the same store id. After this time, the check ignores it,
     // because a live node would have replied by then.
@@ -48,7 +48,7 @@ internal sealed class DuplicateNodeCheck(
                 return;
             }
 
-            if (problem.IsCertain || time.GetElapsedTime(startedAt) > Timeout)
+            if (problem.IsCertain || time.GetElapsedTime(startedAt) > FormerIncarnationTimeout)
             {
                 throw new JoinRefusedException(problem.Message);
             }

@@ -87,7 +87,7 @@ internal sealed class NodeGroup : IAsyncDisposable
 
         // Each of these tasks restarts its node after a failure. It ends only if it is cancelled, or if its node may
         // not join the cluster again.
-        Task[] supervisions = [.. _nodes.Select(node => node.WatchAsync(endSupervision.Token))];
+        Task[] supervisions = [.. _nodes.Select(node => node.RestartOnFailureAsync(endSupervision.Token))];
         Task firstEnded = await Task.WhenAny(supervisions);
         _hasNodeFailedPermanently = !stop.IsCancellationRequested;
         await endSupervision.CancelAsync();

@@ -77,7 +77,7 @@ internal static class NodeHostFactory
     }
 
     /// <summary>Builds a host that only answers HTTP requests, while the node itself is down.</summary>
-    public static WebApplication BuildOutage(
+    public static WebApplication BuildOutageHost(
         SiloSettings settings,
         IConfiguration configuration,
         ConsoleLog console,

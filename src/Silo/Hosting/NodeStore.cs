@@ -47,7 +47,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
     /// </summary>
     public string? DiskFullReason { get; }
 
-    /// <summary>Opens the store. If the disk is full, <see cref="ReopenAsync"/> can open it later.</summary>
+    /// <summary>Opens the store. If the disk is full, <see cref="ReopenIfNeededAsync"/> can open it later.</summary>
     /// <exception cref="StoreOpenException">The store cannot be opened. Nothing was overwritten.</exception>
     public static NodeStore Open(
         HostedNodeSettings settings,
@@ -78,7 +78,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
     /// </summary>
     /// <param name="failure">The reason why the last incarnation of the node ended.</param>
     /// <exception cref="StoreOpenException">The store cannot be opened now. Try again later.</exception>
-    public async Task ReopenAsync(Exception? failure)
+    public async Task ReopenIfNeededAsync(Exception? failure)
     {
         if (Current is not { } store)
         {

@@ -91,7 +91,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
     /// <summary>
     /// Starts the node. Also returns normally if the disk is full, or if the node fails or the voters stop answering
-    /// during the start. That is recorded as a failure, after which <see cref="WatchAsync"/> starts the node again.
+    /// during the start. That is recorded as a failure, after which <see cref="RestartOnFailureAsync"/> starts the node again.
     /// </summary>
     /// <exception cref="ConfigurationException">The node cannot start.</exception>
     /// <exception cref="JoinRefusedException">The node may not join the cluster.</exception>
@@ -127,7 +127,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
     /// <summary>Restarts the node whenever it fails, until <paramref name="stop"/> is cancelled.</summary>
     /// <exception cref="JoinRefusedException">The node may not join the cluster again.</exception>
-    public async Task WatchAsync(CancellationToken stop)
+    public async Task RestartOnFailureAsync(CancellationToken stop)
     {
         TimeSpan pause = TimeSpan.Zero;
         Exception? failure = null;
@@ -176,7 +176,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             if (lastFailure is not null)
             {
                 _fault = new SiloFault();
-                await _store.ReopenAsync(lastFailure);
+                await _store.ReopenIfNeededAsync(lastFailure);
                 await StartHostAsync(stop);
                 if (_failureLogFilter.OnSuccess())
                 {

@@ -126,7 +126,7 @@ internal static class OfflineOperations
     {
         try
         {
-            VotersCluster.BeginWith(view, settings);
+            VotersCluster.SaveFirstView(view, settings);
         }
         catch (Exception exception)
         {

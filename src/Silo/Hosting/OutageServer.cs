@@ -26,7 +26,7 @@ internal sealed partial class OutageServer(
             return;
         }
 
-        WebApplication app = NodeHostFactory.BuildOutage(settings, configuration, console, reason);
+        WebApplication app = NodeHostFactory.BuildOutageHost(settings, configuration, console, reason);
         try
         {
             await app.StartAsync();

@@ -17,7 +17,7 @@ internal sealed partial class MembershipTableRepair(
 ) : BackgroundService
 {
     /// <summary>The limit for waiting for the rows of other silos, which may have died.</summary>
-    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(15);
+    public static readonly TimeSpan WaitForRowsTimeout = TimeSpan.FromSeconds(15);
 
     /// <summary>
     /// The maximum number of writes by which the repair raises the table's version, by one each. Each start of a silo
@@ -126,7 +126,7 @@ internal sealed partial class MembershipTableRepair(
     // timeout, any silo may do it.
     private bool ShouldRaiseVersion(MembershipTableData stored, ClusterMembershipSnapshot known)
     {
-        if (time.GetElapsedTime(_lostAt) > Timeout)
+        if (time.GetElapsedTime(_lostAt) > WaitForRowsTimeout)
         {
             return true;
         }

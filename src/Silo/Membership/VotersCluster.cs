@@ -44,7 +44,7 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     /// Saves the first view after a restore in a file, so that the next start of this node replaces the masters' view
     /// with it. That cannot be done now, because it needs a majority of the voters, and all nodes are stopped.
     /// </summary>
-    public static void BeginWith(MasterView view, SiloSettings settings)
+    public static void SaveFirstView(MasterView view, SiloSettings settings)
     {
         // Root may run the restore, and the file must belong to the node's user.
         OwnerImpersonation.Run(settings.DataPath, () =>

@@ -81,14 +81,14 @@ public sealed class DataDirectory : IDisposable
     }
 
     /// <summary>True if the folder has the file <c>CURRENT</c>, the engine's pointer to all its other files.</summary>
-    public bool HasStore => File.Exists(Path.Combine(_path, "CURRENT"));
+    public bool HasCurrentFile => File.Exists(Path.Combine(_path, "CURRENT"));
 
     /// <summary>
     /// True if the folder has a watermark, a table file or a WAL file, even an empty one. A manifest does not count:
     /// the engine creates it before <c>CURRENT</c> and the WAL, so a manifest alone means that the process ended while
     /// it created the store.
     /// </summary>
-    public bool HasStoreFiles =>
+    public bool HasWatermarkOrDataFiles =>
         File.Exists(Path.Combine(_path, WatermarkName))
         || Directory.EnumerateFiles(_path, "*.sst").Any()
         || Directory.EnumerateFiles(_path, "*.log").Any();
@@ -97,7 +97,7 @@ public sealed class DataDirectory : IDisposable
     /// True if the folder has a table file, or a longer WAL than a new store has. Such a folder is never the remains of
     /// an interrupted creation.
     /// </summary>
-    public bool HasData =>
+    public bool HasMoreDataThanNewStore =>
         Directory.EnumerateFiles(_path, "*.sst").Any()
         || new DirectoryInfo(_path).EnumerateFiles("*.log").Sum(static log => log.Length) > MaxNewStoreWalBytes;
 
@@ -369,14 +369,14 @@ public sealed class DataDirectory : IDisposable
     /// Records the engine's sequence of the last fsynced write. Does not fsync the watermark file: if a power loss
     /// leaves an older number in it, the WAL still reaches that number.
     /// </summary>
-    public void MarkSynced(long sequence)
+    public void RecordFsynced(long sequence)
     {
         WriteWatermarkField(sequence, FsyncedSequenceOffset);
         RecordManifestLength();
     }
 
     /// <summary>Records the engine's sequence of the last write that the operating system received.</summary>
-    public void MarkWritten(long sequence) => WriteWatermarkField(sequence, WrittenSequenceOffset);
+    public void RecordWritten(long sequence) => WriteWatermarkField(sequence, WrittenSequenceOffset);
 
     /// <summary>Unlocks the folder.</summary>
     public void Dispose()

@@ -136,13 +136,13 @@ public sealed class LeaseTests
         var time = new TestTime();
         var sightings = new LeaseSightings(time, maxKeys: 2);
 
-        _ = (sightings.RemainingTerm(Seen("a")), sightings.RemainingTerm(Seen("b")));
+        _ = (sightings.RecordAndGetRemainingTerm(Seen("a")), sightings.RecordAndGetRemainingTerm(Seen("b")));
         time.Advance(TimeSpan.FromSeconds(1));
-        Assert.Equal(TimeSpan.FromSeconds(4), sightings.RemainingTerm(Seen("a")));
-        _ = sightings.RemainingTerm(Seen("c")); // forgets b
+        Assert.Equal(TimeSpan.FromSeconds(4), sightings.RecordAndGetRemainingTerm(Seen("a")));
+        _ = sightings.RecordAndGetRemainingTerm(Seen("c")); // forgets b
 
-        Assert.Equal(TimeSpan.FromSeconds(4), sightings.RemainingTerm(Seen("a")));
-        Assert.Equal(TimeSpan.FromSeconds(5), sightings.RemainingTerm(Seen("b")));
+        Assert.Equal(TimeSpan.FromSeconds(4), sightings.RecordAndGetRemainingTerm(Seen("a")));
+        Assert.Equal(TimeSpan.FromSeconds(5), sightings.RecordAndGetRemainingTerm(Seen("b")));
     }
 
     private static DiststoreEntry Seen(string key) =>

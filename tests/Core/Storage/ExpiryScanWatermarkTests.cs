@@ -8,34 +8,34 @@ public sealed class ExpiryScanWatermarkTests
     public void A_row_written_during_a_scan_limits_the_watermark()
     {
         var watermark = new ExpiryScanWatermark();
-        watermark.Begin();
+        watermark.BeginScan();
         watermark.Raise(100);
         watermark.Lower(50);
 
         // The scan's snapshot lacks the row.
-        Assert.Equal(50, watermark.Begin());
-        watermark.Written();
+        Assert.Equal(50, watermark.BeginScan());
+        watermark.EndWrite();
         watermark.Raise(100);
 
-        Assert.Equal(50, watermark.Begin());
+        Assert.Equal(50, watermark.BeginScan());
         watermark.Raise(100);
-        Assert.Equal(100, watermark.Begin());
+        Assert.Equal(100, watermark.BeginScan());
     }
 
     [Fact]
     public void The_earliest_row_written_during_a_scan_limits_the_watermark()
     {
         var watermark = new ExpiryScanWatermark();
-        watermark.Begin();
+        watermark.BeginScan();
         watermark.Raise(long.MaxValue);
 
-        watermark.Begin();
+        watermark.BeginScan();
         watermark.Lower(70);
-        watermark.Written();
+        watermark.EndWrite();
         watermark.Lower(80);
-        watermark.Written();
+        watermark.EndWrite();
         watermark.Raise(long.MaxValue);
 
-        Assert.Equal(70, watermark.Begin());
+        Assert.Equal(70, watermark.BeginScan());
     }
 }

@@ -45,7 +45,7 @@ public sealed class ScrubTests : IDisposable
         {
             ColumnFamilyHandle entries = db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Entries));
             ColumnFamilyHandle values = db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Values));
-            byte[] key = RowFormat.Key("k005000");
+            byte[] key = RowFormat.EncodeKey("k005000");
             byte[] row = db.Get(key, entries);
             switch (fault)
             {
@@ -56,7 +56,7 @@ public sealed class ScrubTests : IDisposable
                     var earlier = new Entry("k005000", [1], null, new LogPosition(1, 1));
                     db.Put(
                         key,
-                        RowFormat.Entry(new RowWriter(), earlier, EntryHash.Of(key, earlier)).Written.ToArray(),
+                        RowFormat.AppendEntryRow(new RowWriter(), earlier, EntryHash.Of(key, earlier)).Written.ToArray(),
                         entries
                     );
                     break;
@@ -65,16 +65,16 @@ public sealed class ScrubTests : IDisposable
                     db.Put(key, row, entries);
                     break;
                 case "changed-long":
-                    byte[] value = db.Get(RowFormat.Key("long"), values);
+                    byte[] value = db.Get(RowFormat.EncodeKey("long"), values);
                     value[^1] ^= 1;
-                    db.Put(RowFormat.Key("long"), value, values);
+                    db.Put(RowFormat.EncodeKey("long"), value, values);
                     break;
                 default:
                     var back = new Entry("deleted", [1], null, new LogPosition(1, 1));
-                    key = RowFormat.Key("deleted");
+                    key = RowFormat.EncodeKey("deleted");
                     db.Put(
                         key,
-                        RowFormat.Entry(new RowWriter(), back, EntryHash.Of(key, back)).Written.ToArray(),
+                        RowFormat.AppendEntryRow(new RowWriter(), back, EntryHash.Of(key, back)).Written.ToArray(),
                         entries
                     );
                     break;
@@ -101,7 +101,7 @@ public sealed class ScrubTests : IDisposable
         await (await FillAsync()).DisposeAsync();
         using (RocksDbSharp.RocksDb db = _folder.OpenDatabase())
         {
-            db.Remove(RowFormat.Key("long"), db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Values)));
+            db.Remove(RowFormat.EncodeKey("long"), db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Values)));
         }
 
         await using RocksStore store = _folder.Open();

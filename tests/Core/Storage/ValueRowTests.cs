@@ -135,6 +135,6 @@ public sealed class ValueRowTests : IDisposable
     private void RemoveValues(string key)
     {
         using RocksDbSharp.RocksDb db = _folder.OpenDatabase();
-        db.Remove(RowFormat.Key(key), db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Values)));
+        db.Remove(RowFormat.EncodeKey(key), db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Values)));
     }
 }

@@ -18,7 +18,7 @@ public sealed class HandshakeTests
         ClusterKey.GatewayKey([Key], "web"),
         "ignored"
     )!;
-    private static readonly byte[] Context = Handshake.Context("diststore", [1, 2, 3]);
+    private static readonly byte[] Context = Handshake.TranscriptEnd("diststore", [1, 2, 3]);
 
     [Fact]
     public async Task Nodes_and_gateways_with_their_keys_are_accepted()
@@ -105,8 +105,8 @@ public sealed class HandshakeTests
                 [Key],
                 Context
             ),
-            "another cluster" => ConnectAsync(ClusterPort.Silo, Node, [Key], Handshake.Context("other", [1, 2, 3])),
-            _ => ConnectAsync(ClusterPort.Silo, Node, [Key], Handshake.Context("diststore", [1, 2, 4])),
+            "another cluster" => ConnectAsync(ClusterPort.Silo, Node, [Key], Handshake.TranscriptEnd("other", [1, 2, 3])),
+            _ => ConnectAsync(ClusterPort.Silo, Node, [Key], Handshake.TranscriptEnd("diststore", [1, 2, 4])),
         };
         HandshakeException refused = await Assert.ThrowsAsync<HandshakeException>(() => connecting);
         Assert.Contains(reason, refused.Message, StringComparison.Ordinal);

@@ -173,7 +173,7 @@ public sealed class ClusterDiststoreTests
         Assert.Equal(["b"], nodes.Pool.All.Select(static node => node.Name));
         Assert.False(write.IsCompleted);
 
-        nodes.Time.Advance(NodePool.OldListTime);
+        nodes.Time.Advance(NodePool.LateReplyWindow);
         nodes.Update(1, "c");
         Assert.Equal(["c"], nodes.Pool.All.Select(static node => node.Name));
         Assert.Equal(WriteOutcome.Unknown, (await write.WaitAsync(Deadline)).Outcome);
@@ -194,7 +194,7 @@ public sealed class ClusterDiststoreTests
             {
                 Assert.Equal("b", (await nodes.Store.GetLocalAsync(null, "key")).Node);
                 Assert.Equal("b", (await nodes.Store.GetKeysAsync(null, null)).Node);
-                nodes.Time.Advance(NodePool.GoneTime);
+                nodes.Time.Advance(NodePool.StoppedNodeEjectionTime);
             }
 
             Assert.Contains("a.GetLocalAsync", nodes.Calls);
@@ -359,7 +359,7 @@ public sealed class ClusterDiststoreTests
         nodes.Pool.Eject(nodes.Pool.All[0]);
         nodes.Time.Advance(2 * NodePool.EjectionTime);
         Assert.True(nodes.Pool.All[0].IsEjected(nodes.Time.GetTimestamp()));
-        nodes.Time.Advance(NodePool.GoneTime);
+        nodes.Time.Advance(NodePool.StoppedNodeEjectionTime);
         Assert.False(nodes.Pool.All[0].IsEjected(nodes.Time.GetTimestamp()));
     }
 

@@ -22,10 +22,10 @@ public sealed class HttpSchedulerTests
         for (int i = 0; i < Pieces; i++)
         {
             int number = i;
-            queue.Add(() => done.Enqueue(number));
+            queue.RunOrEnqueue(() => done.Enqueue(number));
         }
 
-        queue.Add(end.SetResult);
+        queue.RunOrEnqueue(end.SetResult);
         await end.Task.WaitAsync(Deadline);
 
         Assert.Equal(Enumerable.Range(0, Pieces), done);
@@ -38,7 +38,7 @@ public sealed class HttpSchedulerTests
         int atOnce = 0;
         int most = 0;
         using var end = new CountdownEvent(Pieces);
-        Parallel.For(0, Pieces, _ => queue.Add(() =>
+        Parallel.For(0, Pieces, _ => queue.RunOrEnqueue(() =>
             {
                 int now = Interlocked.Increment(ref atOnce);
                 InterlockedMax(ref most, now);
@@ -59,7 +59,7 @@ public sealed class HttpSchedulerTests
         using var end = new CountdownEvent(Pieces);
         for (int i = 0; i < Pieces; i++)
         {
-            queue.Add(() =>
+            queue.RunOrEnqueue(() =>
             {
                 Thread.SpinWait(20_000);
                 Interlocked.Increment(ref done);
@@ -88,7 +88,7 @@ public sealed class HttpSchedulerTests
         using var held = new ManualResetEventSlim();
         var isBusy = new TaskCompletionSource();
         Task worker = Task.Run(() =>
-            queue.Add(() =>
+            queue.RunOrEnqueue(() =>
             {
                 isBusy.SetResult();
                 held.Wait();
@@ -146,7 +146,7 @@ public sealed class HttpSchedulerTests
         await isBusy.Task.WaitAsync(Deadline);
         try
         {
-            queue.Add(others.SetResult);
+            queue.RunOrEnqueue(others.SetResult);
             await others.Task.WaitAsync(Deadline);
         }
         finally

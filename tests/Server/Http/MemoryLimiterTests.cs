@@ -130,9 +130,9 @@ public sealed class MemoryLimiterTests : IDisposable
         Assert.True(await waiting);
         second.EnforceMinimumRate();
         _time.AdvanceSeconds(9);
-        Assert.False(second.HasEnded);
+        Assert.False(second.WasTooSlow);
         _time.AdvanceSeconds(1);
-        Assert.True(second.HasEnded);
+        Assert.True(second.WasTooSlow);
     }
 
     [Fact]
@@ -146,20 +146,20 @@ public sealed class MemoryLimiterTests : IDisposable
         );
         done.StopEnforcingRate();
         Pass(60);
-        Assert.False(slow.HasEnded, "there is room enough");
+        Assert.False(slow.WasTooSlow, "there is room enough");
 
         using MemoryLease most = _memory.Open(MemoryUse.Response);
         Assert.True(most.TryAcquire(2 * Quarter));
         Pass(1);
-        Assert.True(slow.HasEnded);
-        Assert.False(fast.HasEnded || done.HasEnded);
+        Assert.True(slow.WasTooSlow);
+        Assert.False(fast.WasTooSlow || done.WasTooSlow);
 
         using MemoryLease late = _memory.Open(MemoryUse.Response);
         late.EnforceMinimumRate();
         Pass(9);
-        Assert.False(late.HasEnded, "nobody is slow within the first seconds");
+        Assert.False(late.WasTooSlow, "nobody is slow within the first seconds");
         Pass(1);
-        Assert.True(late.HasEnded);
+        Assert.True(late.WasTooSlow);
 
         void Pass(int seconds)
         {
@@ -178,11 +178,11 @@ public sealed class MemoryLimiterTests : IDisposable
         Assert.True(slow.TryAcquire(2 * Quarter));
         slow.EnforceMinimumRate();
         _time.AdvanceSeconds(60);
-        Assert.False(slow.HasEnded);
+        Assert.False(slow.WasTooSlow);
         using MemoryLease other = _memory.Open(MemoryUse.LargeBody);
         Assert.False(other.TryAcquire(1));
         _time.AdvanceSeconds(1);
-        Assert.True(slow.HasEnded);
+        Assert.True(slow.WasTooSlow);
     }
 
     [Fact]

@@ -254,7 +254,7 @@ public sealed class WatchersTests
     {
         var options = new ServerOptions
         {
-            MaxWatchedBytes = ChangePageCache.ReadBytes,
+            MaxWatchedBytes = ChangePageCache.BytesPerRead,
             ChangeHoldGrace = Deadline,
             ChangeMemoryTimeout = Deadline,
         };

@@ -12,7 +12,7 @@ internal sealed class FakeListener : IClient
     private readonly RespWriter _replies = new(protocol: 3);
 
     public FakeListener(Backend backend) =>
-        Commands = new PushCommands(backend, new Mailbox(backend.NextId(), this), _replies);
+        Commands = new PushCommands(backend, new Mailbox(backend.NextSessionId(), this), _replies);
 
     public PushCommands Commands { get; }
 

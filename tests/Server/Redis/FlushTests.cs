@@ -79,7 +79,7 @@ public sealed class FlushTests
         await FillAsync(server.Node, "redis/1/", 0, 8 * Page);
         await server.Node.WriteAsync(new Write("large", new byte[200_000]));
         using MemoryLease others = server.Services.GetRequiredService<MemoryLimiter>().Open(MemoryUse.SmallBody);
-        Assert.True(others.TryHold(MaxBytes / 2));
+        Assert.True(others.TryGrowTo(MaxBytes / 2));
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync("GET large", "SELECT 1", "FLUSHDB", "INCR 07999", "SADD 07998 a");

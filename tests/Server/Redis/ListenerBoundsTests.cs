@@ -80,10 +80,10 @@ public sealed class ListenerBoundsTests
         }
 
         string? error = await client.ExecuteAsync(
-            $"CLIENT TRACKING ON BCAST PREFIX {Name(NamesIn256KiB)} REDIRECT {subscriber.Commands.Mailbox.Id}"
+            $"CLIENT TRACKING ON BCAST PREFIX {Name(NamesIn256KiB)} REDIRECT {subscriber.Commands.Mailbox.SessionId}"
         );
 
-        Assert.Equal(("OOM this process tracks too many prefixes", 0), (error, client.Commands.Tracking!.Redirect));
+        Assert.Equal(("OOM this process tracks too many prefixes", 0), (error, client.Commands.Tracking!.RedirectSessionId));
     }
 
     [Theory]

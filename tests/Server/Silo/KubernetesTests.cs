@@ -111,7 +111,7 @@ public sealed partial class KubernetesTests
                         )
                     )
                     .Build(),
-                count: null
+                nodeCount: null
             )
         );
 

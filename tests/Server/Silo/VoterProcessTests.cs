@@ -242,11 +242,11 @@ public sealed class VoterProcessTests
             ClusterIdentity: Guid.NewGuid()
         );
 
-        VotersCluster.BeginWith(view, settings);
+        VotersCluster.SaveFirstView(view, settings);
         await clustering.JoinAsync(Guid.NewGuid(), static _ => { }, CancellationToken.None);
         Assert.Null((await views.ReadAsync()).View);
 
-        VotersCluster.BeginWith(view, settings);
+        VotersCluster.SaveFirstView(view, settings);
         await clustering.JoinAsync(restored.StoreId, static _ => { }, CancellationToken.None);
         Assert.Equal(view, (await views.ReadAsync()).View);
     }
@@ -286,7 +286,7 @@ public sealed class VoterProcessTests
         }
 
         await voters.StopAsync(0);
-        VotersCluster.BeginWith(restored, settings);
+        VotersCluster.SaveFirstView(restored, settings);
         if (since == "a write")
         {
             await StoreAsync(old);
@@ -315,7 +315,7 @@ public sealed class VoterProcessTests
 
             // An operator who has read this may insist.
             await voters.StopAsync(0);
-            VotersCluster.BeginWith(restored, settings);
+            VotersCluster.SaveFirstView(restored, settings);
             await voters.StartAsync(0);
             joining = JoinAsync();
         }

@@ -16,7 +16,7 @@ internal static class IntegerValue
     /// Computes the sum of a key's value and an increment, without storing it. A missing key counts as 0. Returns
     /// <see langword="null"/> on success, or an error message if the value is not an integer or the sum overflows.
     /// </summary>
-    public static string? TryAdd(in KeyState state, long increment, out long sum)
+    public static string? AddOrGetError(in KeyState state, long increment, out long sum)
     {
         sum = 0;
         if (state.Live is { } head)

@@ -31,7 +31,7 @@ public sealed class KeySpace
         _stored = stored;
         Now = now;
         MaxValueBytes = maxValueBytes;
-        IsNearlyFull = isRedisQuotaReached;
+        IsRedisQuotaReached = isRedisQuotaReached;
     }
 
     /// <summary>The time on the primary's clock. It is the same for all commands of a run.</summary>
@@ -44,7 +44,7 @@ public sealed class KeySpace
     /// True if the stored data has reached 90 % of its quota. Redis commands that store more are then refused, because
     /// the last 10 % are reserved for HTTP writes.
     /// </summary>
-    public bool IsNearlyFull { get; }
+    public bool IsRedisQuotaReached { get; }
 
     /// <summary>
     /// A measure of the run's work so far, in bytes: the size of the values that were read, of the changed entries, and

@@ -125,7 +125,7 @@ public sealed record StoreState(
     /// <param name="oldBytes">The size of the entry that it replaces, if any.</param>
     /// <param name="bytes">Its own size.</param>
     /// <param name="maxBytes">The quota of all local-only entries.</param>
-    public WriteOutcome EvaluateLocal(long? oldBytes, long bytes, long maxBytes)
+    public WriteOutcome EvaluateLocalOnlyWrite(long? oldBytes, long bytes, long maxBytes)
     {
         long growth = bytes - (oldBytes ?? 0);
         if (growth > 0 && growth > maxBytes - LocalBytes)
@@ -137,7 +137,7 @@ public sealed record StoreState(
     }
 
     /// <summary>Returns the state after a local-only entry has changed its size; null stands for no entry.</summary>
-    public StoreState WithLocal(long? oldBytes, long? bytes)
+    public StoreState WithLocalOnlyChange(long? oldBytes, long? bytes)
     {
         int added = bytes is null ? 0 : 1;
         int removed = oldBytes is null ? 0 : 1;

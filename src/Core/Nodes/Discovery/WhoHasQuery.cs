@@ -71,7 +71,7 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
     {
         // MaxNamed is the longest list of nodes with local-only entries that the primary sends. Dropping a response
         // beyond that number is harmless, because LocalSearch calls each node whose response is not recorded here.
-        if (_nodesWithoutLocalEntry.Count < LocalEntriesDirectory.MaxNamed && _nodesWithoutLocalEntry.Add(node))
+        if (_nodesWithoutLocalEntry.Count < LocalEntriesDirectory.MaxListedHolders && _nodesWithoutLocalEntry.Add(node))
         {
             MarkAnsweredAndWakeReader();
         }

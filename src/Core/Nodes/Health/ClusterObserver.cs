@@ -64,12 +64,12 @@ internal sealed class ClusterObserver(
     private long _lastRoundStartedAt; // a timestamp
 
     /// <summary>The latest result: whether the cluster accepts writes and can fail over. Thread-safe.</summary>
-    public Availability Now => _availability;
+    public Availability LatestAvailability => _availability;
 
     /// <summary>
     /// The primary's reply to the latest ping; <see langword="null"/> if it did not reply. Thread-safe.
     /// </summary>
-    public PingReply? Primary => _primaryReply;
+    public PingReply? PrimaryReply => _primaryReply;
 
     /// <summary>True if this node reaches no other node, although it needs one. Thread-safe.</summary>
     public bool IsIsolated => _isolation.IsIsolated;
@@ -79,13 +79,13 @@ internal sealed class ClusterObserver(
     /// uses this list to choose a node for itself or for a learner. Both would call the primary directly, so a reply
     /// through a relay does not count.
     /// </summary>
-    public MasterId[]? Reached => context.Time.GetElapsedTime(_lastRoundStartedAt) < MaxAgeOfReachedNodes ? _reachedNodes : null;
+    public MasterId[]? ReachedNodes => context.Time.GetElapsedTime(_lastRoundStartedAt) < MaxAgeOfReachedNodes ? _reachedNodes : null;
 
     /// <summary>
     /// Returns whether this view is the newest, and none of its in-sync masters has answered in the last
     /// <see cref="RoundsBeforeOutage"/> rounds.
     /// </summary>
-    public bool HasLost(MasterView view) =>
+    public bool HasLostAllMastersOf(MasterView view) =>
         _outageRounds == RoundsBeforeOutage && _availability.Refusal == WriteRefusal.MastersMissing && views.Newest == view;
 
     /// <summary>Runs until the node stops.</summary>

@@ -52,7 +52,7 @@ internal sealed class StatusReporter(
             .. downExceptMasters.Select(node => DownWarning(node, voters)),
             .. silentVoters.Select(static voter => $"{voter}: this voter does not answer"),
         ];
-        return new ClusterStatus(masters, nodes, Name, observer.Now, warnings, voters, down);
+        return new ClusterStatus(masters, nodes, Name, observer.LatestAvailability, warnings, voters, down);
     }
 
     /// <summary>
@@ -121,7 +121,7 @@ internal sealed class StatusReporter(
             Clock: context.Time.GetUtcNow(),
             FreeBytes: context.Store.RecentFreeBytes,
             LiveBytes: state.LiveBytes,
-            Reached: observer.Reached
+            Reached: observer.ReachedNodes
         );
     }
 
@@ -220,6 +220,6 @@ internal sealed class StatusReporter(
         }
 
         // If an operator may have to force an election, the key counts of former masters show which one to choose.
-        return observer.Now.MayNeedForcedElection && context.Store.State.Entries > 0;
+        return observer.LatestAvailability.MayNeedForcedElection && context.Store.State.Entries > 0;
     }
 }

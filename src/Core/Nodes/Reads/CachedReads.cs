@@ -108,7 +108,7 @@ internal sealed class CachedReads(
     private ReadResult Find(string key, ReadOptions options)
     {
         LookupResult found = copies?.Find(key) ?? default;
-        if (found.ToResult(options, stalenessBound, name) is { } hit && !MultiGet.LacksExpiry(hit))
+        if (found.ToResult(options, stalenessBound, name) is { } hit && !MultiGet.LacksExpiryTime(hit))
         {
             return hit;
         }

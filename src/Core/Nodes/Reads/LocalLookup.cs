@@ -36,7 +36,7 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
     /// Finds an entry like <see cref="FindAsync(string)"/>, but never reads the disk. So a result without an entry does
     /// not prove that the key is missing.
     /// </summary>
-    public LookupResult Find(string key)
+    public LookupResult FindInMemory(string key)
     {
         ReadSource source = roleManager.ReadSource;
         if (!source.IsFromStore)
@@ -133,7 +133,7 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
 
     // Expiry times are by the primary's clock. Returns null if this node has no estimate of that clock.
     private TimeSpan? RemainingTimeToLiveOf(DateTimeOffset expiresAt, ReadSource source) =>
-        expiresAt - source.PrimaryNow(context.Time);
+        expiresAt - source.ReadPrimaryClock(context.Time);
 
     private LookupResult ToResult(Entry? entry, ReadSource source, LogPosition applied)
     {

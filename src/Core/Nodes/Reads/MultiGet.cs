@@ -17,7 +17,7 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
     public const int MaxWaiting = 1024;
 
     /// <summary>The result of a read that the limiter rejected.</summary>
-    public static ReadResult TooMany(string name) =>
+    public static ReadResult TooManyWaiting(string name) =>
         new(ReadOutcome.Busy, Entry: null, name, "too many reads of many keys are waiting");
 
     /// <summary>
@@ -25,7 +25,7 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
     /// is so for the copy of a write through this process, because the primary assigns the expiry time. A multi-get
     /// returns that time, so it must fetch such an entry.
     /// </summary>
-    public static bool LacksExpiry(in ReadResult read) =>
+    public static bool LacksExpiryTime(in ReadResult read) =>
         read is { RemainingTimeToLive: not null, Entry.ExpiresAt: null };
 
     /// <summary>Completes the results of a multi-get by fetching the keys that this process lacks.</summary>
@@ -44,7 +44,7 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
         long maxValueBytes,
         Func<ReadResult[]> find,
         Func<string[], Task<ReadResult[]>> fetch
-    ) => limiter.RunAsync(() => FetchMissesAsync(query, maxValueBytes, find, fetch), () => [TooMany(name)]);
+    ) => limiter.RunAsync(() => FetchMissesAsync(query, maxValueBytes, find, fetch), () => [TooManyWaiting(name)]);
 
     private static async Task<ReadResult[]> FetchMissesAsync(
         MultiGetRequest query,

@@ -173,7 +173,7 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
         KeySlice replicated;
         if (source.IsFromStore)
         {
-            replicated = await ScanStoreAsync(after, source.PrimaryNow(context.Time));
+            replicated = await ScanStoreAsync(after, source.ReadPrimaryClock(context.Time));
         }
         else
         {

@@ -189,7 +189,7 @@ internal sealed class ReadDispatcher(
             bool mayReadHere = !options.OnlyIfCached && IsReadyPrimaryIn(view);
             if (mayReadHere && await _verification.VerifyPrimaryAsync().WaitAsync(cancellationToken))
             {
-                LookupResult found = localLookup.Find(key);
+                LookupResult found = localLookup.FindInMemory(key);
 
                 // The view must be the same before and after the look-up. Otherwise this node may have lost its role
                 // meanwhile, and the value could come from its copies, or from its store as a secondary.
@@ -267,7 +267,7 @@ internal sealed class ReadDispatcher(
 
     private ReadResult ToHitOrNotCached(in LookupResult found, in ReadOptions options)
     {
-        if (!options.IsStrong && ToHit(found, options) is { } hit && !MultiGet.LacksExpiry(hit))
+        if (!options.IsStrong && ToHit(found, options) is { } hit && !MultiGet.LacksExpiryTime(hit))
         {
             return hit;
         }

@@ -103,7 +103,7 @@ internal sealed class ReadPath(
         for (int i = 0; i < results.Length; i++)
         {
             // A multi-get returns expiry times. Another node's copy may lack that time, but the primary has it.
-            if (MultiGet.LacksExpiry(results[i]))
+            if (MultiGet.LacksExpiryTime(results[i]))
             {
                 results[i] = await AskPrimaryAsync(keys[i], options);
             }
@@ -269,7 +269,7 @@ internal sealed class ReadPath(
                 ReadOutcome.Unavailable,
                 Entry: null,
                 Name,
-                $"the current value is unknown: {observer.Now.NoAnswerReason}"
+                $"the current value is unknown: {observer.LatestAvailability.NoAnswerReason}"
             );
         }
 

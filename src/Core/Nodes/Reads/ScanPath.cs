@@ -21,7 +21,7 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
         );
         if (page is null)
         {
-            string reason = observer.Now.NoAnswerReason;
+            string reason = observer.LatestAvailability.NoAnswerReason;
             return new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Name, reason);
         }
 
@@ -56,7 +56,7 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
                 Name,
                 "the primary serves its maximum number of change readers; try again later"
             ),
-            _ => new ChangesResult(ChangesOutcome.Unavailable, [], Name, observer.Now.NoAnswerReason),
+            _ => new ChangesResult(ChangesOutcome.Unavailable, [], Name, observer.LatestAvailability.NoAnswerReason),
         };
     }
 

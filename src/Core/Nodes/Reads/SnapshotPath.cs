@@ -23,12 +23,12 @@ internal sealed class SnapshotPath(
 
     /// <summary>Reads a snapshot for a client of this node, and fetches all its parts.</summary>
     public Task<MultiGetResult> ReadAsync(MultiGetRequest query) =>
-        limiter.RunAsync(() => ReadAllPartsAsync(query), () => MultiGetResult.Failed(MultiGet.TooMany(Name)));
+        limiter.RunAsync(() => ReadAllPartsAsync(query), () => MultiGetResult.Failed(MultiGet.TooManyWaiting(Name)));
 
     /// <summary>Reads a snapshot for a gateway, and returns its first part. The gateway fetches the others.</summary>
     public async Task<SnapshotReply> BeginAsync(MultiGetRequest query)
     {
-        SnapshotReply? reply = await AskPrimaryAsync(query, readHere: snapshots.HandleAsync);
+        SnapshotReply? reply = await AskPrimaryAsync(query, readHere: snapshots.ReadFirstPartAsync);
         return reply ?? SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name);
     }
 
@@ -43,7 +43,7 @@ internal sealed class SnapshotPath(
             entries = await reply.FetchAllEntriesAsync(ReadPartAsync);
         }
 
-        return MultiGetResult.Of(reply, entries, Name, query.Keys.Length, sentAt.Age(context.Time), observer.Now);
+        return MultiGetResult.Of(reply, entries, Name, query.Keys.Length, sentAt.Age(context.Time), observer.LatestAvailability);
     }
 
     private Task<SnapshotPart?> ReadPartAsync(string node, Guid id, int from) =>

@@ -49,7 +49,7 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
         );
 
     /// <summary>Reads a snapshot, returns its first part and holds the rest.</summary>
-    public async Task<SnapshotReply> HandleAsync(MultiGetRequest query)
+    public async Task<SnapshotReply> ReadFirstPartAsync(MultiGetRequest query)
     {
         SnapshotReply snapshot = await ReadAsync(query);
         Entry?[] first = TakePart(snapshot.Entries, from: 0);

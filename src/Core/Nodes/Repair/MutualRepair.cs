@@ -101,7 +101,7 @@ internal sealed class MutualRepair(
     {
         // The registry has refused an in-sync store that lacks acknowledged writes. The comparison below would miss
         // that if the applied position of the damaged store cannot be read.
-        if (observer.Now.Refusal == WriteRefusal.StoreIsOlder)
+        if (observer.LatestAvailability.Refusal == WriteRefusal.StoreIsOlder)
         {
             return false;
         }

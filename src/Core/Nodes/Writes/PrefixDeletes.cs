@@ -89,7 +89,7 @@ internal sealed class PrefixDeletes(
             if (reply is null)
             {
                 locator.OnPrimaryFailed(view, repliedView: null);
-                string reason = observer.Now.NoAnswerReason;
+                string reason = observer.LatestAvailability.NoAnswerReason;
                 return new PrefixDeleteReply(WriteOutcome.Unknown, Deleted: 0, Next: resumeAfterKey, View: null, reason);
             }
 
@@ -139,7 +139,7 @@ internal sealed class PrefixDeletes(
             outcome = WriteOutcome.Unknown;
         }
 
-        string reason = reply?.Detail ?? observer.Now.NoAnswerReason;
+        string reason = reply?.Detail ?? observer.LatestAvailability.NoAnswerReason;
         return new PrefixDeleteResult(
             outcome,
             deletedCount,

@@ -75,14 +75,14 @@ internal sealed class WritePath(
 
         if (lastReply is null)
         {
-            return new WriteResult(WriteOutcome.Unavailable, Version: default, Name, observer.Now.NoAnswerReason);
+            return new WriteResult(WriteOutcome.Unavailable, Version: default, Name, observer.LatestAvailability.NoAnswerReason);
         }
 
         return await UpdateOwnDataAndGetResultAsync(transaction, lastReply, sentAt);
 
         async Task<PrimaryAttempt<WriteReply>> TryOnceAsync(MasterView view)
         {
-            if (observer.HasLost(view))
+            if (observer.HasLostAllMastersOf(view))
             {
                 // No in-sync master answers, but the membership may still list the primary as live. A write that is
                 // sent there would end with an unknown outcome. If it is not sent, the client learns that nothing was
@@ -99,7 +99,7 @@ internal sealed class WritePath(
                     WriteOutcome.Unknown,
                     Version: default,
                     roleManager.Views.Newest,
-                    observer.Now.NoAnswerReason
+                    observer.LatestAvailability.NoAnswerReason
                 );
             }
 

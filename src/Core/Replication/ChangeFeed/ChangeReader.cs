@@ -79,7 +79,7 @@ internal sealed class ChangeReader
     public const int MaxRows = 4096;
 
     /// <summary>The maximum number of values that one scan reads. Their sizes are unknown before the read.</summary>
-    public const int MaxFound = 256;
+    public const int MaxValuesPerScan = 256;
 
     private readonly NodeContext _context;
     private readonly ConcurrencyLimiter _entryReadSlots;
@@ -176,7 +176,7 @@ internal sealed class ChangeReader
         ChangeFilter filter
     )
     {
-        int maxKeys = filter.OmitsValues ? MaxRows : MaxFound;
+        int maxKeys = filter.OmitsValues ? MaxRows : MaxValuesPerScan;
         string[] keys = [.. found.Take(maxKeys).Select(static row => row.Key)];
         if (filter.OmitsValues)
         {

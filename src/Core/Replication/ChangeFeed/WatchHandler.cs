@@ -36,7 +36,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
 
         // If the watcher has seen a higher epoch, this node may have been deposed.
         LogPosition latestSeen = query.Since.HistoryBound;
-        if (latestSeen.Epoch > primary.View.Epoch && !await primary.IsStoredAsync())
+        if (latestSeen.Epoch > primary.View.Epoch && !await primary.IsViewStillStoredAsync())
         {
             return NotPrimary();
         }
@@ -174,7 +174,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         return _pause;
     }
 
-    private WatchReply NotPrimary() => new(Page: null, IsGone: false, primary.Newest);
+    private WatchReply NotPrimary() => new(Page: null, IsGone: false, primary.NewestView);
 
     private static WatchReply Page(ChangesResult page) => new(page, IsGone: false, View: null);
 

@@ -50,7 +50,7 @@ internal sealed class BatchBuilder(
     public WriteEvaluation Evaluate(WaitingWrite waiting)
     {
         Transaction request = waiting.Transaction;
-        if (waiting.Expired is { } expiredVersion)
+        if (waiting.ExpiredVersion is { } expiredVersion)
         {
             return Expire(request.Operations[0].Key, expiredVersion);
         }
@@ -163,7 +163,7 @@ internal sealed class BatchBuilder(
     // has changed.
     private WriteEvaluation RunCommands(Transaction request, string? recordKey)
     {
-        var keySpace = new KeySpace(states, now, request.MaxBytes, limits.IsNearlyFull);
+        var keySpace = new KeySpace(states, now, request.MaxBytes, limits.IsRedisQuotaReached);
         var replies = new List<byte[]?>(request.Commands!.Length);
         foreach (Command command in request.Commands)
         {
@@ -325,7 +325,7 @@ internal sealed class BatchBuilder(
         operation.Kind switch
         {
             WriteKind.Touch when states[operation.Key].Live is null => "there is no such key",
-            WriteKind.Add => IntegerValue.TryAdd(states[operation.Key], operation.Increment, out _),
+            WriteKind.Add => IntegerValue.AddOrGetError(states[operation.Key], operation.Increment, out _),
             _ => null,
         };
 
@@ -363,7 +363,7 @@ internal sealed class BatchBuilder(
                 return new OperationResult(outcome, version);
             case WriteKind.Add:
                 // The addition cannot fail here, because FindWhyImpossible has tried it.
-                _ = IntegerValue.TryAdd(state, operation.Increment, out long number);
+                _ = IntegerValue.AddOrGetError(state, operation.Increment, out long number);
                 string? contentType = live is null ? NumberContentType : live.ContentType;
                 DateTimeOffset? expiresAt = live is null ? operation.ExpiryFrom(now) : live.ExpiresAt;
                 version = AddEntry(operation.Key, IntegerValue.Format(number), contentType, expiresAt);
@@ -404,7 +404,7 @@ internal sealed class BatchBuilder(
 /// <param name="IsFull">The stored data has reached its quota.</param>
 /// <param name="Idempotency">The limits of idempotency records.</param>
 /// <param name="ShortIdempotency">The limits of short-lived idempotency records.</param>
-/// <param name="IsNearlyFull">
+/// <param name="IsRedisQuotaReached">
 /// The stored data has reached 90 % of its quota. Redis commands that add data are refused then, because the last 10 %
 /// are reserved for HTTP writes.
 /// </param>
@@ -412,7 +412,7 @@ internal readonly record struct WriteLimits(
     bool IsFull,
     IdempotencyLimits Idempotency,
     IdempotencyLimits ShortIdempotency,
-    bool IsNearlyFull = false
+    bool IsRedisQuotaReached = false
 )
 {
     /// <summary>Returns the limits of the kind of idempotency record that the request needs.</summary>

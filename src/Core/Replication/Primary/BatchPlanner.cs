@@ -43,7 +43,7 @@ internal static class BatchPlanner
         }
 
         int fitting = CountFitting(writes, states, now);
-        IEnumerable<string> keysWithNeededValues = KeysOfValues(writes[..fitting], states);
+        IEnumerable<string> keysWithNeededValues = KeysWithNeededValues(writes[..fitting], states);
         string[] keysToLoad =
         [
             .. keysWithNeededValues.Where(key => states[key].Live is not null).Distinct(StringComparer.Ordinal),
@@ -165,7 +165,7 @@ internal static class BatchPlanner
     /// Returns the keys whose stored values the evaluation needs: keys that are touched, added to, compared by value or
     /// read by a command, and the keys of idempotency records.
     /// </summary>
-    public static IEnumerable<string> KeysOfValues(
+    public static IEnumerable<string> KeysWithNeededValues(
         IReadOnlyCollection<WaitingWrite> writes,
         Dictionary<string, KeyState> states
     )

@@ -18,7 +18,7 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
         while (!primary.HasEnded)
         {
             IReadOnlyList<EntryHead> expired = [];
-            if (primary.MayOrder)
+            if (primary.MayOrderWrites)
             {
                 expired = await context.Store.ReadExpiredAsync(context.Time.GetUtcNow(), MaxEntriesPerRound);
             }
@@ -36,7 +36,7 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
     /// <summary>Writes tombstones for expired entries. Returns false if they could not be written.</summary>
     public async Task<bool> ExpireAsync(IReadOnlyList<EntryHead> expired)
     {
-        if (!primary.MayOrder)
+        if (!primary.MayOrderWrites)
         {
             return false;
         }

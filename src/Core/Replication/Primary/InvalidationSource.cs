@@ -102,7 +102,7 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
         return primary.Log.Epochs.Contains(since, end) ? since : null;
     }
 
-    private InvalidationReply Refused() => new(primary.Newest);
+    private InvalidationReply Refused() => new(primary.NewestView);
 
     private void OnReport(LocalEntriesReport? report)
     {

@@ -15,12 +15,12 @@ namespace Diststore.Core.Replication.Primary;
 internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan reportLifetime)
 {
     /// <summary>The maximum number of nodes in a response. If there are more, the reader must ask all nodes.</summary>
-    public const int MaxNamed = 1024;
+    public const int MaxListedHolders = 1024;
 
     /// <summary>
     /// The maximum number of nodes whose report is kept. A node without a kept report counts as a possible holder.
     /// </summary>
-    public const int MaxReports = 2 * MaxNamed;
+    public const int MaxReports = 2 * MaxListedHolders;
 
     private readonly Dictionary<string, Report> _reports = new(StringComparer.Ordinal);
 
@@ -55,7 +55,7 @@ internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan
 
     /// <summary>
     /// Returns the nodes that may have local-only entries, including reported holders that are not members yet;
-    /// <see langword="null"/> if there are more than <see cref="MaxNamed"/>.
+    /// <see langword="null"/> if there are more than <see cref="MaxListedHolders"/>.
     /// </summary>
     public string[]? GetPossibleHolders(IReadOnlyList<string> members, string self, bool selfHoldsAny)
     {
@@ -74,7 +74,7 @@ internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan
                 .Where(report => report.Value.HasAny && IsRecent(report.Value) && !members.Contains(report.Key))
                 .Select(static report => report.Key)
         );
-        return holders.Count <= MaxNamed ? [.. holders] : null;
+        return holders.Count <= MaxListedHolders ? [.. holders] : null;
     }
 
     private bool HasNone(string node) =>

@@ -22,12 +22,12 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     public MasterId Peer => peer;
 
     /// <summary>The last sequence that the other master has persisted; -1 until it reports one in this view.</summary>
-    public long Acknowledged { get; private set; } = -1;
+    public long AcknowledgedSequence { get; private set; } = -1;
 
     /// <summary>Starts to send batches after <paramref name="sequence"/>. Both logs are equal up to there.</summary>
     public void StartAt(long sequence)
     {
-        Acknowledged = sequence;
+        AcknowledgedSequence = sequence;
         context.RunInBackground(RunAsync());
     }
 
@@ -38,13 +38,13 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     {
         while (owner.IsCurrent(this))
         {
-            if (!log.Covers(Acknowledged))
+            if (!log.Covers(AcknowledgedSequence))
             {
                 owner.OnLost(this, "it needs batches that are no longer in memory");
                 return;
             }
 
-            if (log.After(Acknowledged) is { } batch)
+            if (log.After(AcknowledgedSequence) is { } batch)
             {
                 await SendAsync(batch);
             }
@@ -58,7 +58,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
                 bool wasWoken = await _changed.WaitAsync(CommitNoticeDelay, context.Time, context.Stopping);
                 if (!wasWoken && owner.IsCurrent(this))
                 {
-                    await SendAsync(log.After(Acknowledged));
+                    await SendAsync(log.After(AcknowledgedSequence));
                 }
             }
         }
@@ -83,7 +83,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
         if (reply?.Persisted is { } persisted)
         {
             _commitKnownToPeer = request.Commit.Sequence;
-            Acknowledged = Math.Max(Acknowledged, persisted.Sequence);
+            AcknowledgedSequence = Math.Max(AcknowledgedSequence, persisted.Sequence);
             owner.OnProgress();
             return;
         }

@@ -24,10 +24,10 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
     {
         if (primary.HasEnded || request.Epoch != primary.View.Epoch)
         {
-            return new PrefixDeleteReply(WriteOutcome.NotPrimary, Deleted: 0, request.After, primary.Newest);
+            return new PrefixDeleteReply(WriteOutcome.NotPrimary, Deleted: 0, request.After, primary.NewestView);
         }
 
-        if (primary.WriteRefusal is { } reason)
+        if (primary.ReasonToRefuseOnArrival is { } reason)
         {
             return new PrefixDeleteReply(WriteOutcome.Unavailable, Deleted: 0, request.After, primary.View, reason);
         }

@@ -11,7 +11,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     /// The maximum number of pages in progress. Further requests are rejected. A page with values counts as
     /// <see cref="ValuesWeight"/> pages, because it may contain a value of the largest size.
     /// </summary>
-    public const int MaxListings = 64;
+    public const int MaxPages = 64;
 
     private const int ValuesWeight = 8;
 
@@ -31,9 +31,9 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     public async Task<ListResult?> ListAsync(ListQuery query)
     {
         int weight = query.Fields == ListFields.Values ? ValuesWeight : 1;
-        if (_activeWeight + weight > MaxListings)
+        if (_activeWeight + weight > MaxPages)
         {
-            string detail = $"the primary is already building {MaxListings} pages of keys; try again later";
+            string detail = $"the primary is already building {MaxPages} pages of keys; try again later";
             return new ListResult(
                 IsAvailable: false,
                 Keys: [],

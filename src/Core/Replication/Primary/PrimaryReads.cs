@@ -73,7 +73,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             await primary.Expiry.ExpireAsync(expired);
         }
 
-        return [.. requests.Select(_ => new FetchReply(FetchStatus.Unknown, View: primary.Newest))];
+        return [.. requests.Select(_ => new FetchReply(FetchStatus.Unknown, View: primary.NewestView))];
     }
 
     /// <summary>
@@ -87,7 +87,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
         {
             if (!primary.IsReady || !await primary.Verifier.VerifyAsync() || primary.HasEnded)
             {
-                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, nodeName, primary.Newest);
+                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, nodeName, primary.NewestView);
             }
 
             ReadSource source = roleManager.ReadSource;
@@ -97,7 +97,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             );
             if (primary.HasEnded)
             {
-                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, nodeName, primary.Newest);
+                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, nodeName, primary.NewestView);
             }
 
             DateTimeOffset now = context.Time.GetUtcNow();

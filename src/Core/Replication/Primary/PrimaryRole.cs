@@ -83,7 +83,7 @@ internal sealed class PrimaryRole
     /// The newest view that this node knows. It may be newer than <see cref="View"/>, and name another primary.
     /// Refusals carry it, so that the sender can find the current primary.
     /// </summary>
-    public MasterView? Newest => _roleManager.Views.Newest;
+    public MasterView? NewestView => _roleManager.Views.Newest;
 
     /// <summary>True if the role has ended. It never resumes.</summary>
     public bool HasEnded { get; private set; }
@@ -98,18 +98,18 @@ internal sealed class PrimaryRole
     /// True if this primary may add writes to its log: it is ready, is not handing over, knows no newer view, its store
     /// works, and the view is not contested. The size of the in-sync set does not matter here.
     /// </summary>
-    public bool MayOrder => !IsInTransition && !HasStoreFailed && !View.IsContested;
+    public bool MayOrderWrites => !IsInTransition && !HasStoreFailed && !View.IsContested;
 
     /// <summary>
     /// True if this primary may order writes, and the in-sync set is also large enough to acknowledge them.
     /// </summary>
-    public bool CanAcknowledgeWrites => MayOrder && HasEnoughInSync;
+    public bool CanAcknowledgeWrites => MayOrderWrites && HasEnoughInSync;
 
     /// <summary>
     /// The reason to refuse a write as it arrives, without queueing it; <see langword="null"/> if there is none. Only
     /// lasting problems count. During a change of the view, a write waits in the queue instead.
     /// </summary>
-    public string? WriteRefusal
+    public string? ReasonToRefuseOnArrival
     {
         get
         {
@@ -126,7 +126,7 @@ internal sealed class PrimaryRole
     /// The reason why no write may be acknowledged in this view, even if it is committed; <see langword="null"/> if
     /// there is none.
     /// </summary>
-    public string? AcknowledgementRefusal
+    public string? ReasonNotToAcknowledge
     {
         get
         {
@@ -148,7 +148,7 @@ internal sealed class PrimaryRole
         | ProblemIf(OtherMaster.State == ReplicaState.Dropping, PrimaryProblems.SecondaryLost);
 
     // True while this node takes over the role, hands it over, or knows a newer view that it has not entered yet.
-    private bool IsInTransition => !IsReady || _isHandingOver || Newest != View;
+    private bool IsInTransition => !IsReady || _isHandingOver || NewestView != View;
 
     private bool HasEnoughInSync => View.InSyncSet.Count() >= _context.Settings.MinInSync;
 
@@ -191,7 +191,7 @@ internal sealed class PrimaryRole
     {
         if (!IsReady || request.View.Epoch != View.Epoch || View.IsContested)
         {
-            return new LogReply(LogPresence.Unknown, Newest);
+            return new LogReply(LogPresence.Unknown, NewestView);
         }
 
         LogPresence presence = Log.Epochs.Find(request.Applied, Log.Last);
@@ -243,13 +243,13 @@ internal sealed class PrimaryRole
 
         bool IsUnchanged() => !HasEnded && View == view;
 
-        bool MayHandOver() => View == view && view.OtherInSync && MayOrder;
+        bool MayHandOver() => View == view && view.OtherInSync && MayOrderWrites;
     }
 
     /// <summary>
     /// Returns true if the registry answers and still stores the view of this primary. Adopts a newer stored view.
     /// </summary>
-    public async Task<bool> IsStoredAsync()
+    public async Task<bool> IsViewStillStoredAsync()
     {
         MasterView current = View;
         MasterView? stored = await _context.CallRegistryAsync(static registry => registry.ReadAsync());
@@ -271,14 +271,14 @@ internal sealed class PrimaryRole
         Func<IRegistry, Task<MasterView?>> ask
     )
     {
-        while (!HasEnded && !HasStoreFailed && View == current && Newest == current && isWanted())
+        while (!HasEnded && !HasStoreFailed && View == current && NewestView == current && isWanted())
         {
             if (await _context.CallRegistryAsync(ask) is { } stored)
             {
                 _roleManager.Views.Adopt(stored);
             }
 
-            if (Newest == current)
+            if (NewestView == current)
             {
                 await _context.Delay(NodeContext.RetryPause);
             }

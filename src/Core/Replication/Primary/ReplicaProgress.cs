@@ -37,7 +37,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     /// The last sequence that the other master has persisted; -1 if unknown, <see cref="long.MaxValue"/> if its
     /// acknowledgement is not required.
     /// </summary>
-    public long Acknowledged
+    public long AcknowledgedSequence
     {
         get
         {
@@ -46,7 +46,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
                 return long.MaxValue;
             }
 
-            return _link?.Acknowledged ?? -1;
+            return _link?.AcknowledgedSequence ?? -1;
         }
     }
 
@@ -67,7 +67,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         TransitionTo(ReplicaState.None);
         if (view.OtherInSync && view.Other is { } other)
         {
-            roleManager.EndAlwaysCurrent();
+            roleManager.StartAgingData();
             _link = new PeerLink(context, view, other, primary.Log, this);
             TransitionTo(ReplicaState.InSync);
             context.RunInBackground(AlignAsync(_link, view));
@@ -119,14 +119,14 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     {
         if (!IsLearnerOfThisView(request.View, request.From))
         {
-            return new SyncStartReply(SyncKind.Refused, primary.Newest);
+            return new SyncStartReply(SyncKind.Refused, primary.NewestView);
         }
 
         if (State is ReplicaState.Admitting or ReplicaState.Dropping)
         {
             // The registry may be adding the learner. A new sync would let it drop data that it has acknowledged.
             OnLost(_link!, "it started over while it was being added to the in-sync set");
-            return new SyncStartReply(SyncKind.Refused, primary.Newest);
+            return new SyncStartReply(SyncKind.Refused, primary.NewestView);
         }
 
         TransitionTo(ReplicaState.Syncing);
@@ -153,7 +153,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     {
         if (!IsLearnerOfThisView(request.View, request.From))
         {
-            return new SyncPageReply(Page: null, primary.Newest);
+            return new SyncPageReply(Page: null, primary.NewestView);
         }
 
         // After the last page, the learner pulls all changes since its first page was read, including deletes. A
@@ -169,7 +169,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     {
         if (!IsLearnerOfThisView(request.View, request.From))
         {
-            return new SyncChangesReply(Page: null, IsCompacted: false, primary.Newest);
+            return new SyncChangesReply(Page: null, IsCompacted: false, primary.NewestView);
         }
 
         if (request.Since < context.Store.State.CompactedThrough)
@@ -201,12 +201,12 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
             && primary.Log.Covers(request.Applied.Sequence);
         if (!canStream)
         {
-            return new MasterReply(Granted: false, primary.Newest);
+            return new MasterReply(Granted: false, primary.NewestView);
         }
 
         TransitionTo(ReplicaState.Streaming);
         _link = new PeerLink(context, View, request.From, primary.Log, this);
-        roleManager.EndAlwaysCurrent();
+        roleManager.StartAgingData();
         _admissionSequence = primary.Log.Last.Sequence;
         KeepTombstonesAfter = long.MaxValue;
         _link.StartAt(request.Applied.Sequence);
@@ -356,7 +356,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
             State == ReplicaState.Streaming
             && !primary.HasEnded
             && !primary.HasStoreFailed
-            && _link!.Acknowledged >= _admissionSequence
+            && _link!.AcknowledgedSequence >= _admissionSequence
         )
         {
             TransitionTo(ReplicaState.Admitting);

@@ -23,7 +23,7 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     /// The version of the expired entry that this write deletes; <see langword="null"/> unless the write comes from the
     /// expiry sweep.
     /// </summary>
-    public LogPosition? Expired => expired;
+    public LogPosition? ExpiredVersion => expired;
 
     public Task<WriteReply> Reply => _reply.Task;
 

@@ -43,7 +43,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
                 problems |= PrimaryProblems.QuotaReached;
             }
 
-            if (limits.IsNearlyFull)
+            if (limits.IsRedisQuotaReached)
             {
                 problems |= PrimaryProblems.RedisQuotaReached;
             }
@@ -86,7 +86,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
                 IsFull: state.LiveBytes >= quota,
                 idempotency,
                 shortIdempotency,
-                IsNearlyFull: state.LiveBytes >= quota - (quota / 10)
+                IsRedisQuotaReached: state.LiveBytes >= quota - (quota / 10)
             );
         }
     }
@@ -102,7 +102,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         };
         if (request.Epoch != primary.View.Epoch)
         {
-            return write.Refuse(WriteOutcome.NotPrimary, primary.Newest);
+            return write.Refuse(WriteOutcome.NotPrimary, primary.NewestView);
         }
 
         return EnqueueAsync(write);
@@ -113,10 +113,10 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     {
         if (primary.HasEnded)
         {
-            return write.Refuse(WriteOutcome.NotPrimary, primary.Newest);
+            return write.Refuse(WriteOutcome.NotPrimary, primary.NewestView);
         }
 
-        if (primary.WriteRefusal is { } reason)
+        if (primary.ReasonToRefuseOnArrival is { } reason)
         {
             return write.Refuse(WriteOutcome.Unavailable, primary.View, reason);
         }
@@ -163,7 +163,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         primary.SetReady();
         while (!primary.HasEnded)
         {
-            if (!primary.MayOrder || _queue.IsEmpty)
+            if (!primary.MayOrderWrites || _queue.IsEmpty)
             {
                 _evaluationTime = TimeSpan.Zero;
                 await _changed.WaitAsync();
@@ -236,8 +236,8 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         {
             // If this node may still order writes, then too few masters are in sync, and no other node would accept the
             // writes either. Otherwise NotPrimary makes the sender look for the current primary.
-            WriteOutcome outcome = primary.MayOrder ? WriteOutcome.Unavailable : WriteOutcome.NotPrimary;
-            Refuse(writes, outcome, primary.AcknowledgementRefusal);
+            WriteOutcome outcome = primary.MayOrderWrites ? WriteOutcome.Unavailable : WriteOutcome.NotPrimary;
+            Refuse(writes, outcome, primary.ReasonNotToAcknowledge);
             return;
         }
 
@@ -336,7 +336,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     }
 
     // Also true if there is no required acknowledger, because the acknowledged sequence is long.MaxValue then.
-    private bool IsPersistedByOther(LogPosition position) => primary.OtherMaster.Acknowledged >= position.Sequence;
+    private bool IsPersistedByOther(LogPosition position) => primary.OtherMaster.AcknowledgedSequence >= position.Sequence;
 
     private async Task VerifyAndAnswerAsync(List<WaitingWrite> writes)
     {
@@ -354,7 +354,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     // too few masters are in sync.
     private void AnswerIfAcknowledgeable(List<WaitingWrite> writes)
     {
-        if (primary.AcknowledgementRefusal is { } refusal)
+        if (primary.ReasonNotToAcknowledge is { } refusal)
         {
             Refuse(writes, WriteOutcome.Unavailable, refusal);
         }
@@ -366,7 +366,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     }
 
     private void Refuse(List<WaitingWrite> writes, WriteOutcome outcome, string? reason) =>
-        writes.ForEach(write => write.Refuse(outcome, primary.Newest, reason));
+        writes.ForEach(write => write.Refuse(outcome, primary.NewestView, reason));
 
     // A batch that is in the log and not applied yet, with the writes that wait for it.
     private sealed record InFlightBatch(List<WaitingWrite> Writes, long BeganAt, BatchTrace? Trace = null);

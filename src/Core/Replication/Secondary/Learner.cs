@@ -35,7 +35,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     /// <summary>
     /// The same progress in numbers, for operators. Thread-safe, but the numbers are not read atomically.
     /// </summary>
-    public SyncProgress Progress => new(_isFullSync, EntriesTaken, _changesThrough, Age, _wasFullySynced);
+    public SyncProgress Progress => new(_isFullSync, EntriesReceived, _changesThrough, Age, _wasFullySynced);
 
     /// <summary>True if the learner is fully synced and accepts new batches.</summary>
     public bool IsStreaming { get; private set; }
@@ -44,7 +44,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     public TimeSpan Age => context.Time.GetElapsedTime(_startedAt);
 
     /// <summary>The number of entries and tombstones received from the primary's store.</summary>
-    public long EntriesTaken { get; private set; }
+    public long EntriesReceived { get; private set; }
 
     // True while this learner should go on: its view is still the newest, and the node is not stopping.
     private bool IsWanted =>
@@ -144,7 +144,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             }
 
             _pagesFetched++;
-            EntriesTaken += page.Entries.Length;
+            EntriesReceived += page.Entries.Length;
             context.Instruments.Synced(SyncKind.Full, page.Entries.Length);
             if (!page.HasMore)
             {
@@ -211,7 +211,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             }
 
             _pagesFetched++;
-            EntriesTaken += page.Entries.Length;
+            EntriesReceived += page.Entries.Length;
             _changesThrough = page.Through;
             context.Instruments.Synced(SyncKind.Changes, page.Entries.Length);
             if (page.IsComplete)
@@ -242,7 +242,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         }
 
         context.Log.Synced(view.Primary, applied);
-        roleManager.Scrubber.Request(); // no scrub has checked the synced data yet
+        roleManager.Scrubber.RequestPass(); // no scrub has checked the synced data yet
         _syncStarts.OnSuccess();
         while (IsWanted)
         {

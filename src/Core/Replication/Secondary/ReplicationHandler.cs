@@ -101,7 +101,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
             roleManager.Views.IsActiveIn(view) && context.Store.State.Applied.Sequence >= committed.Sequence;
         if (isCurrent)
         {
-            roleManager.ExtendChangesTo(committed);
+            roleManager.ResetChangesIfBehind(committed);
             FreshnessTimestamp currentAsOf = pollSentAt.Minus(reply.Page.Age, context.Time);
             PrimaryClockEstimate? estimate = reply.PrimaryClock is { } clock
                 ? new PrimaryClockEstimate(clock, pollSentAt)
@@ -122,7 +122,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         }
 
         await roleManager.Views.AdoptAndWaitAsync(view);
-        return roleManager.Views.IsCurrentIn(view.Epoch);
+        return roleManager.Views.IsActiveAndNewest(view.Epoch);
     }
 
     private bool AcceptsBatches() =>

@@ -97,7 +97,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     }
 
     /// <summary>Makes the next pass begin within a minute, or after the current one.</summary>
-    public void Request() => _isRequested = true;
+    public void RequestPass() => _isRequested = true;
 
     /// <summary>
     /// Compares the primary's digest with this store's, if both are of the same position. After a difference, both
@@ -117,7 +117,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         {
             context.Log.Differs(view.Primary.Name, ownDigest.Position);
             context.Events.Differs(view.Primary.Name);
-            Request();
+            RequestPass();
             context.RunInBackground(
                 context.CallAsync(view.Primary.Name, static peer => peer.ScrubAsync(), context.Settings.ReplyTimeout)
             );

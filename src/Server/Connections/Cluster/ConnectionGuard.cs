@@ -101,7 +101,7 @@ public sealed partial class ConnectionGuard
                     connection.Transport,
                     port,
                     clusterKeys,
-                    Handshake.Context(_clusterId, ClusterTls.OwnHash),
+                    Handshake.TranscriptEnd(_clusterId, ClusterTls.OwnHash),
                     opening.Timeout
                 );
                 Complete(opening);
@@ -135,7 +135,7 @@ public sealed partial class ConnectionGuard
             async connection =>
             {
                 OpeningConnection opening = OpeningConnection.Of(connection);
-                byte[] transcriptEnd = Handshake.Context(_clusterId, ClusterTls.ServerHash(connection));
+                byte[] transcriptEnd = Handshake.TranscriptEnd(_clusterId, ClusterTls.ServerHash(connection));
                 await Handshake.ConnectAsync(connection.Transport, port, identity, transcriptEnd, opening.Timeout);
                 Complete(opening);
                 await next(connection);
@@ -158,7 +158,7 @@ public sealed partial class ConnectionGuard
         }
         catch (Exception exception) when (!opening.IsOpen && IsConnectionError(exception))
         {
-            opening.Fail(opening.Problem ?? DescribeFailure(opening, exception));
+            opening.SetProblem(opening.Problem ?? DescribeFailure(opening, exception));
         }
         finally
         {
@@ -207,7 +207,7 @@ public sealed partial class ConnectionGuard
                     .GroupBy(static pending => AddressOf(pending.Connection))
                     .MaxBy(static group => group.Count())!;
                 dropped = ofBusiestAddress.First();
-                dropped.Fail("had too many unfinished handshakes");
+                dropped.SetProblem("had too many unfinished handshakes");
                 _pending.Remove(dropped);
             }
         }

@@ -113,7 +113,7 @@ internal static class Handshake
     }
 
     /// <summary>Returns the end of the transcript: the cluster's name and the hash of the certificate.</summary>
-    public static byte[] Context(string clusterId, ReadOnlySpan<byte> certificateHash)
+    public static byte[] TranscriptEnd(string clusterId, ReadOnlySpan<byte> certificateHash)
     {
         byte[] name = Encoding.UTF8.GetBytes(clusterId);
         return [.. EncodeLength(name.Length), .. name, .. EncodeLength(certificateHash.Length), .. certificateHash];

@@ -40,7 +40,7 @@ internal sealed class OpeningConnection : IDisposable
     public static OpeningConnection Of(ConnectionContext connection) => connection.Features.Get<OpeningConnection>()!;
 
     /// <summary>Sets <see cref="Problem"/>.</summary>
-    public void Fail(string problem) => Problem = problem;
+    public void SetProblem(string problem) => Problem = problem;
 
     /// <summary>Ends the timeout, because the connection is open.</summary>
     public void Complete()

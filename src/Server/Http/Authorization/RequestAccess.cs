@@ -75,7 +75,7 @@ internal sealed class RequestAccess(string? prefix)
     /// Replaces the <paramref name="requestedPrefix"/> of a listing or a watch by the token's prefix, if that selects
     /// fewer keys. Returns the error if no key can begin with both prefixes, or null.
     /// </summary>
-    public static ApiProblem? Narrow(HttpContext context, ref string requestedPrefix)
+    public static ApiProblem? NarrowToTokenPrefix(HttpContext context, ref string requestedPrefix)
     {
         RequestAccess? access = Of(context);
         if (access?.Prefix is not { } tokenPrefix || access.IsWithinTokenPrefix(requestedPrefix))

@@ -69,7 +69,7 @@ internal sealed class ChangeFeed(
 
             if (startsRead)
             {
-                _ = RunSharedReadAsync(read, readKey, isLongPoll ? wait : TimeSpan.Zero, watcher.HasSeenAll);
+                _ = RunSharedReadAsync(read, readKey, isLongPoll ? wait : TimeSpan.Zero, watcher.HasReachedEndOfLog);
             }
 
             FeedPage? page = await WaitForPageAsync(read, watcher, timeout, cancellationToken);
@@ -144,9 +144,9 @@ internal sealed class ChangeFeed(
             // position. The exception is a filtered stream whose last read reached the end: the later changes probably
             // do not match its filter.
             bool isFilteredAndCurrent = hasReachedEndOfLog && from.Filter.Text is not null;
-            bool isBehind = from.Since.Position < _pageCache.Head && !isFilteredAndCurrent;
+            bool isBehind = from.Since.Position < _pageCache.HighestPosition && !isFilteredAndCurrent;
             bool expectsChanges = !isLongPoll || isBehind;
-            long neededBytes = expectsChanges ? ChangePageCache.ReadBytes : 0;
+            long neededBytes = expectsChanges ? ChangePageCache.BytesPerRead : 0;
             while (true)
             {
                 if (neededBytes > 0 && !await _pageCache.AcquireAsync(neededBytes))
@@ -182,7 +182,7 @@ internal sealed class ChangeFeed(
                 // The read has to wait for a change, or its page needs more memory. In both cases it is repeated.
                 _pageCache.Release(reservedBytes);
                 reservedBytes = 0;
-                neededBytes = mustWait ? 0 : Math.Max(ChangePageCache.ReadBytes, page.Bytes);
+                neededBytes = mustWait ? 0 : Math.Max(ChangePageCache.BytesPerRead, page.Bytes);
             }
         }
         catch (Exception exception)

@@ -15,7 +15,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
     /// The memory that is reserved before a read: the usual maximum of <see cref="FeedPage.Bytes"/>. A full page holds
     /// its entries once, and their Base64 in two formats, which makes almost four times their size.
     /// </summary>
-    public const long ReadBytes = 4L * ChangesQuery.MaxBytes;
+    public const long BytesPerRead = 4L * ChangesQuery.MaxBytes;
 
     // The time for which a page stays in the cache after its last holder has released it.
     private static readonly TimeSpan RetentionTime = TimeSpan.FromSeconds(1);
@@ -44,7 +44,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
     }
 
     /// <summary>The highest log position that a read has returned.</summary>
-    public LogPosition Head
+    public LogPosition HighestPosition
     {
         get
         {
@@ -65,7 +65,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
             DropExpired();
             if (
                 !_pages.TryGetValue(new FeedPoint(since, watcher.Filter), out FeedPage? page)
-                || time.GetElapsedTime(page.ReadAt) >= MaxPageAge
+                || time.GetElapsedTime(page.ReadStartedAt) >= MaxPageAge
             )
             {
                 return null;
@@ -128,7 +128,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
             }
 
             watcher.Page = null;
-            _holders.Remove(watcher.Node);
+            _holders.Remove(watcher.HolderListNode);
             if (!watcher.IsEvicted)
             {
                 // EvictSlowest has already subtracted an evicted watcher.
@@ -220,17 +220,17 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
 
     private void Hold(ChangeWatcher watcher, FeedPage page)
     {
-        bool isRetained = page.Holders == 0 && page.Node.List is not null;
+        bool isRetained = page.Holders == 0 && page.RetainedListNode.List is not null;
         if (isRetained)
         {
-            _retained.Remove(page.Node);
+            _retained.Remove(page.RetainedListNode);
         }
 
         page.Holders++;
         page.ActiveHolders++;
         watcher.Page = page;
         watcher.HeldSince = time.GetTimestamp();
-        _holders.AddLast(watcher.Node);
+        _holders.AddLast(watcher.HolderListNode);
     }
 
     // Handles a page that has no holders. If other streams can still find it in _pages, retains it for RetentionTime.
@@ -245,7 +245,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
                 _ = DropExpiredLaterAsync();
             }
 
-            _retained.AddLast(page.Node);
+            _retained.AddLast(page.RetainedListNode);
         }
         else
         {

@@ -44,7 +44,7 @@ internal sealed class ChangeSource(
             FeedPage? page = await feed.ReadAsync(watcher, Position, wait, timeout, cancellationToken);
             if (page is not null)
             {
-                watcher.HasSeenAll = ReachesEndOfLog(page.Result);
+                watcher.HasReachedEndOfLog = ReachesEndOfLog(page.Result);
             }
 
             return page;

@@ -14,7 +14,7 @@ internal sealed class ChangeWatcher
     {
         _ended = ended;
         Filter = filter;
-        Node = new LinkedListNode<ChangeWatcher>(this);
+        HolderListNode = new LinkedListNode<ChangeWatcher>(this);
     }
 
     /// <summary>The changes that the stream shows.</summary>
@@ -23,10 +23,10 @@ internal sealed class ChangeWatcher
     /// <summary>
     /// True if the stream's last read reached the end of the log. Used only by the stream, without the lock.
     /// </summary>
-    public bool HasSeenAll { get; set; }
+    public bool HasReachedEndOfLog { get; set; }
 
     /// <summary>The entry of this watcher in the cache's linked list of holders.</summary>
-    public LinkedListNode<ChangeWatcher> Node { get; }
+    public LinkedListNode<ChangeWatcher> HolderListNode { get; }
 
     /// <summary>The page that the stream holds.</summary>
     public FeedPage? Page { get; set; }

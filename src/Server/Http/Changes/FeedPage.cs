@@ -24,9 +24,9 @@ internal sealed class FeedPage
     {
         From = from;
         Result = result;
-        ReadAt = readAt;
+        ReadStartedAt = readAt;
         Bytes = BytesOf(result);
-        Node = new LinkedListNode<FeedPage>(this);
+        RetainedListNode = new LinkedListNode<FeedPage>(this);
     }
 
     /// <summary>The position and the filter of the read.</summary>
@@ -38,13 +38,13 @@ internal sealed class FeedPage
     /// <summary>
     /// The timestamp at which the read began. It is a time, unlike <see cref="ChangesResult.ReadAt"/>.
     /// </summary>
-    public long ReadAt { get; }
+    public long ReadStartedAt { get; }
 
     /// <summary>The maximum memory of the page, in bytes: its entries, and their text in both formats.</summary>
     public long Bytes { get; }
 
     /// <summary>The entry of this page in the cache's linked list of released pages.</summary>
-    public LinkedListNode<FeedPage> Node { get; }
+    public LinkedListNode<FeedPage> RetainedListNode { get; }
 
     /// <summary>
     /// True if the read has scanned the log, or found a change, beyond the position at which it began.

@@ -77,7 +77,7 @@ internal sealed partial class ChangeRoutes(
         }
 
         string prefix = filter.Text ?? "";
-        ApiProblem? denied = RequestAccess.Narrow(context, ref prefix);
+        ApiProblem? denied = RequestAccess.NarrowToTokenPrefix(context, ref prefix);
         if (prefix.Length > 0)
         {
             filter = filter with { Text = prefix };

@@ -45,7 +45,7 @@ internal sealed class ListRoutes(IDiststore diststore)
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        if (RequestAccess.Narrow(context, ref prefix) is { } denied)
+        if (RequestAccess.NarrowToTokenPrefix(context, ref prefix) is { } denied)
         {
             return Problems.WriteAsync(context, denied);
         }

@@ -80,7 +80,7 @@ internal sealed class MultiGetRoutes(
     {
         if (context.Features.Get<TrackedConnection>() is { } connection)
         {
-            stats.OnKeys(connection.Stats, query.Keys);
+            stats.OnManyKeysRead(connection.Stats, query.Keys);
         }
 
         MultiGetResult result = await diststore.ReadManyAsync(query, context.RequestAborted);
@@ -120,7 +120,7 @@ internal sealed class MultiGetRoutes(
     {
         using MemoryLease lease = MemoryWait.Open(context, memory);
         int neededBytes = maxBodyBytes + ResponseWriter.BufferedBytes;
-        if (!lease.TryHold(neededBytes))
+        if (!lease.TryGrowTo(neededBytes))
         {
             await MemoryWait.RetryOrRejectAsync(context, neededBytes, retry: () => ReadAsync(context, query));
             return;

@@ -37,7 +37,7 @@ internal sealed class NodeKeyRoutes(
 
     // The maximum wait for the memory of a page. It is longer than the limiter needs to detect and disconnect slow
     // clients, whose memory then becomes free.
-    private static readonly TimeSpan MemoryTimeout = 3 * MemoryLimiter.GracePeriod;
+    private static readonly TimeSpan MemoryTimeout = 3 * MemoryLimiter.RateWindow;
 
     private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(200);
 

@@ -75,7 +75,7 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
     {
         if (result.Outcome == WriteOutcome.ConditionFailed)
         {
-            return Problems.WriteAsync(context, ApiProblem.ConditionsFailed(result.Node, result.Failed ?? []));
+            return Problems.WriteAsync(context, ApiProblem.TransactionConditionsFailed(result.Node, result.Failed ?? []));
         }
 
         return ResponseWriter.WriteAsync(context, result, requestedNode: null, WriteResultsAsync);

@@ -24,7 +24,7 @@ internal sealed class AccessMiddleware(RequestDelegate next, TokenAuthenticator 
     {
         Endpoint route = context.GetEndpoint()!;
         var tokenOwner = TokenPrincipal.Of(context);
-        bool needsNoToken = tokens.IsOpen;
+        bool needsNoToken = tokens.AllowsEveryRequest;
         if (tokenOwner is not null || needsNoToken)
         {
             context.Features.GetRequiredFeature<TrackedConnection>().IsAuthenticated = true;

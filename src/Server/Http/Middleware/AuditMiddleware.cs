@@ -34,7 +34,7 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
 
     private bool IsUnauthenticatedFailure(HttpContext context) =>
         context.Response.StatusCode >= StatusCodes.Status400BadRequest
-        && !tokens.IsOpen
+        && !tokens.AllowsEveryRequest
         && TokenPrincipal.Of(context) is null;
 
     // Replaces spaces, control characters and non-ASCII characters, so that a query cannot forge fields of the line.

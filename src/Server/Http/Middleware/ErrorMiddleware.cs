@@ -43,7 +43,7 @@ internal sealed partial class ErrorMiddleware(
         switch (exception)
         {
             case BadHttpRequestException { StatusCode: StatusCodes.Status413PayloadTooLarge }:
-                return ApiProblem.TooLarge(options.MaxValueBytes);
+                return ApiProblem.ValueTooLarge(options.MaxValueBytes);
             case BadHttpRequestException { StatusCode: var status }:
                 return new ApiProblem(
                     status,

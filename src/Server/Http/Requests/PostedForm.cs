@@ -51,7 +51,7 @@ internal sealed record PostedForm(string Key, byte[] Value, string ContentType, 
             request,
             maxBytes,
             lease,
-            ApiProblem.TooLarge(options.MaxValueBytes)
+            ApiProblem.ValueTooLarge(options.MaxValueBytes)
         );
         if (body is null)
         {
@@ -187,7 +187,7 @@ internal sealed class FormFields(int maxValueBytes)
 
         if (value.Bytes.Length > maxValueBytes)
         {
-            return (null, ApiProblem.TooLarge(maxValueBytes));
+            return (null, ApiProblem.ValueTooLarge(maxValueBytes));
         }
 
         string? problem = ProblemWithKey(key.Bytes.Span) ?? ProblemWithValue(value);

@@ -16,7 +16,7 @@ internal static class RequestBody
         HttpRequest request,
         int maxBytes,
         MemoryLease lease
-    ) => ReadAsync(request, maxBytes, lease, ApiProblem.TooLarge(maxBytes));
+    ) => ReadAsync(request, maxBytes, lease, ApiProblem.ValueTooLarge(maxBytes));
 
     /// <summary>
     /// Reads a body. Returns it or the error. The error for more than <paramref name="maxBytes"/> is

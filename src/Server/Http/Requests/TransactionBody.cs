@@ -35,7 +35,7 @@ internal sealed class TransactionBody
             || request.Conditions.Any(condition => condition.Value?.Length > maxValueBytes)
         )
         {
-            return ApiProblem.TooLarge(maxValueBytes);
+            return ApiProblem.ValueTooLarge(maxValueBytes);
         }
 
         if (request.Operations.Count + request.Conditions.Count == 0)

@@ -60,7 +60,7 @@ internal sealed record ApiProblem(
         new(StatusCodes.Status403Forbidden, ProblemType.Forbidden, detail);
 
     /// <summary>Returns the error for a value that is too long to be stored.</summary>
-    public static ApiProblem TooLarge(int maxValueBytes) =>
+    public static ApiProblem ValueTooLarge(int maxValueBytes) =>
         new(
             StatusCodes.Status413PayloadTooLarge,
             ProblemType.TooLarge,
@@ -108,7 +108,7 @@ internal sealed record ApiProblem(
     /// <summary>
     /// Returns the error for a transaction; <paramref name="failed"/> has the indexes of its unmet conditions.
     /// </summary>
-    public static ApiProblem ConditionsFailed(string? node, int[] failed) =>
+    public static ApiProblem TransactionConditionsFailed(string? node, int[] failed) =>
         new(
             StatusCodes.Status412PreconditionFailed,
             ProblemType.ConditionFailed,

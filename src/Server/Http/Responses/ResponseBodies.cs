@@ -8,6 +8,10 @@ using Microsoft.AspNetCore.Mvc;
 namespace Diststore.Server.Http.Responses;
 
 /// <summary>The JSON responses without values. <c>openapi.json</c> describes their members.</summary>
+/// <summary>
+/// The JSON responses that contain no stored values. <c>openapi.json</c> describes their members. A record named
+/// "Response" is a whole response, and one named "Body" is an object within a response.
+/// </summary>
 [JsonSerializable(typeof(AccessResponse))]
 [JsonSerializable(typeof(StatsResponse))]
 [JsonSerializable(typeof(ClusterResponse))]
@@ -18,10 +22,6 @@ namespace Diststore.Server.Http.Responses;
 [JsonSerializable(typeof(ProblemDetails))]
 [JsonSerializable(typeof(TransactionResponse))]
 [JsonSerializable(typeof(int[]))] // for the extension "failed" of a problem
-/// <summary>
-/// The JSON responses that contain no stored values. <c>openapi.json</c> describes their members. A record named
-/// "Response" is a whole response, and one named "Body" is an object within a response.
-/// </summary>
 internal sealed partial class ResponseBodies : JsonSerializerContext;
 
 internal sealed record AccessResponse(string? Name, TokenRole Role, string? Prefix);

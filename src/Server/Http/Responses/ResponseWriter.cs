@@ -249,7 +249,7 @@ internal static class ResponseWriter
     {
         MemoryLimiter? memory = ignoresMemoryLimit ? null : Limiter(context);
         using MemoryLease? lease = memory is null ? null : MemoryWait.Open(context, memory);
-        if (lease is not null && !lease.TryHold(body.Length + BufferedBytes))
+        if (lease is not null && !lease.TryGrowTo(body.Length + BufferedBytes))
         {
             await MemoryWait.RetryOrRejectAsync(context, body.Length + BufferedBytes);
             return;

@@ -143,7 +143,7 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
 
     public string? ItemOrNull(string? item)
     {
-        Reply.Item(item);
+        Reply.Latin1BulkOrNull(item);
         return null;
     }
 
@@ -162,7 +162,7 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
         foreach ((int i, string? item) in items.Index())
         {
             Reply.Raw(inPairs && i % 2 == 0 ? "*2\r\n"u8 : []);
-            Reply.Item(item);
+            Reply.Latin1BulkOrNull(item);
         }
 
         return null;

@@ -63,7 +63,7 @@ public sealed class CommandEvaluator : ICommandEvaluator
         return info is null || evaluate is null ? Errors.UnknownCommand(command.Arguments)
             : !info.Takes(command.Arguments.Length) || info.CountKeys(command.Arguments) != command.Keys.Length
                 ? Errors.Arity(info.Name)
-            : info.Grows && keys.IsNearlyFull ? Errors.OutOfMemory
+            : info.Grows && keys.IsRedisQuotaReached ? Errors.DataLimitReached
             : info.Type is { } type
             && keys.Find(command.Keys[0]) is { } head
             && CollectionValues.KindOf(head.ContentType) != type
@@ -80,9 +80,9 @@ public sealed class CommandEvaluator : ICommandEvaluator
         LuaSandbox? lua
     )
     {
-        if (keys.IsNearlyFull && parts.Any(static part => CommandTable.Find(part.Arguments[0]) is { Grows: true }))
+        if (keys.IsRedisQuotaReached && parts.Any(static part => CommandTable.Find(part.Arguments[0]) is { Grows: true }))
         {
-            return $"EXECABORT Transaction discarded because of: {Errors.OutOfMemory}";
+            return $"EXECABORT Transaction discarded because of: {Errors.DataLimitReached}";
         }
 
         if (exec.Keys.Where((key, i) => keys.VersionOf(key) != exec.Versions![i]).Any())

@@ -39,7 +39,7 @@ internal static class HashCommands
     public static string? GetAll(Call call, Dictionary<string, string> fields)
     {
         call.Reply.Map(fields.Count);
-        Array.ForEach(ItemsOf(fields), call.Reply.Item);
+        Array.ForEach(ItemsOf(fields), call.Reply.Latin1BulkOrNull);
         return null;
     }
 
@@ -89,7 +89,7 @@ internal static class HashCommands
     public static string? Members(Call call, Dictionary<string, string> members)
     {
         call.Reply.Set(members.Count);
-        Array.ForEach([.. members.Keys], call.Reply.Item);
+        Array.ForEach([.. members.Keys], call.Reply.Latin1BulkOrNull);
         return null;
     }
 
@@ -112,7 +112,7 @@ internal static class HashCommands
             return "ERR hash value is not an integer";
         }
 
-        if (Numbers.TryAdd(number, step, out long sum) is { } error)
+        if (Numbers.AddOrGetError(number, step, out long sum) is { } error)
         {
             return error;
         }
@@ -124,7 +124,7 @@ internal static class HashCommands
     public static string? AddFloat(Call call, Dictionary<string, string> fields)
     {
         byte[] number = NumberOf(call, fields);
-        if (Numbers.TryAdd(number, call[3], out byte[] sum) is { } error)
+        if (Numbers.AddOrGetError(number, call[3], out byte[] sum) is { } error)
         {
             return Numbers.ParseFloat(call[3]) is not { } step ? error
                 : double.IsInfinity(step) ? "ERR value is NaN or Infinity"

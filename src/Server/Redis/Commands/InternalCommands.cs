@@ -127,7 +127,7 @@ internal static class InternalCommands
         using var writer = new BinaryWriter(bytes);
         writer.Write((byte)'+');
         writer.Write(keys.Now.UtcTicks);
-        writer.Write(keys.IsNearlyFull);
+        writer.Write(keys.IsRedisQuotaReached);
         Array.ForEach(names, key => WriteEntry(writer, keys.VersionOf(key), keys.Find(key), keys.ValueOf(key)));
         return bytes.ToArray();
     }

@@ -78,7 +78,7 @@ internal static class KeyCommands
             Array.FindIndex(options, static option => option is not ("NX" or "XX" or "GT" or "LT"))
                 is >= 0
                     and int unknown
-                ? $"ERR Unsupported option {Errors.Quote(call[3 + unknown])}"
+                ? $"ERR Unsupported option {Errors.ToShortText(call[3 + unknown])}"
             : nx && (xx || gt || lt) ? "ERR NX and XX, GT or LT options at the same time are not compatible"
             : gt && lt ? "ERR GT and LT options at the same time are not compatible"
             : call.ReadExpiry(2, unit, mustBePositive: false, out at);

@@ -186,7 +186,7 @@ internal static class SortedSetCommands
         foreach (Member member in members)
         {
             call.Reply.Raw(inPairs ? "*2\r\n"u8 : []);
-            call.Reply.Item(member.Name);
+            call.Reply.Latin1BulkOrNull(member.Name);
             if (hasScores)
             {
                 call.Reply.Double(member.Text);

@@ -172,7 +172,7 @@ internal static class StringCommands
             return Errors.NoInteger;
         }
 
-        if (Numbers.TryAdd(number, sign * step, out long sum) is { } error)
+        if (Numbers.AddOrGetError(number, sign * step, out long sum) is { } error)
         {
             return error;
         }
@@ -183,7 +183,7 @@ internal static class StringCommands
 
     public static string? AddFloat(Call call)
     {
-        if (Numbers.TryAdd(call.Keys.ValueOf(call.Key) ?? "0"u8, call[2], out byte[] sum) is { } error)
+        if (Numbers.AddOrGetError(call.Keys.ValueOf(call.Key) ?? "0"u8, call[2], out byte[] sum) is { } error)
         {
             return error;
         }

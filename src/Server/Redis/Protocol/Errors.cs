@@ -16,7 +16,7 @@ internal static class Errors
         "ERR the value does not have the format of its media type; an HTTP client has stored it, and DEL removes it";
     public const string NoScript = "NOSCRIPT No matching script. Please use EVAL.";
     /// <summary>The cluster has no room for more data. The first words are those of Redis.</summary>
-    public const string OutOfMemory =
+    public const string DataLimitReached =
         "OOM command not allowed when used memory > 'maxmemory': the data has reached 90 % of Data:MaxBytes";
     public const string LostPrimary = "LOADING this process reaches no primary; try again, or try another one";
     /// <summary>This process has no memory for the command or its reply at the moment.</summary>
@@ -43,9 +43,9 @@ internal static class Errors
     public static string NothingDone(string? reason) => $"LOADING nothing was done: {reason}";
 
     /// <summary>Returns the error for a write whose outcome is unknown.</summary>
-    public static string Unknown(string? reason) => $"UNKNOWN the write may have taken effect: {reason}";
+    public static string UnknownOutcome(string? reason) => $"UNKNOWN the write may have taken effect: {reason}";
 
-    /// <summary>Returns the reason in an error of <see cref="NothingDone"/> or <see cref="Unknown"/>.</summary>
+    /// <summary>Returns the reason in an error of <see cref="NothingDone"/> or <see cref="UnknownOutcome"/>.</summary>
     public static string ReasonOf(string error) => error.Split(": ", 2)[^1];
 
     /// <summary>Returns the error for an unexpected exception.</summary>
@@ -75,17 +75,17 @@ internal static class Errors
     public static string UnknownCommand(byte[][] arguments)
     {
         IEnumerable<byte[]> firstArguments = arguments.Skip(1).Take(MaxQuotedArguments);
-        string quoted = string.Concat(firstArguments.Select(static argument => $"'{Quote(argument)}' "));
-        return $"ERR unknown command '{Quote(arguments[0])}', with args beginning with: {quoted}";
+        string quoted = string.Concat(firstArguments.Select(static argument => $"'{ToShortText(argument)}' "));
+        return $"ERR unknown command '{ToShortText(arguments[0])}', with args beginning with: {quoted}";
     }
 
     public static string UnknownSubcommand(byte[][] arguments)
     {
-        string command = Quote(arguments[0]).ToLowerInvariant();
-        return $"ERR unknown subcommand '{Quote(arguments[1])}' or wrong number of arguments for '{command}' command";
+        string command = ToShortText(arguments[0]).ToLowerInvariant();
+        return $"ERR unknown subcommand '{ToShortText(arguments[1])}' or wrong number of arguments for '{command}' command";
     }
 
     /// <summary>Decodes an argument as UTF-8, cut to a length that suits an error. Adds no quotation marks.</summary>
-    public static string Quote(byte[] argument) =>
+    public static string ToShortText(byte[] argument) =>
         Encoding.UTF8.GetString(argument.AsSpan(0, Math.Min(argument.Length, MaxQuotedBytes)));
 }

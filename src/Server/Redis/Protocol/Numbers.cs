@@ -36,7 +36,7 @@ internal static class Numbers
     }
 
     /// <summary>Adds two integers. Returns the error, or null.</summary>
-    public static string? TryAdd(long left, long right, out long sum)
+    public static string? AddOrGetError(long left, long right, out long sum)
     {
         sum = unchecked(left + right);
         Int128 exactSum = (Int128)left + right;
@@ -44,7 +44,7 @@ internal static class Numbers
     }
 
     /// <summary>Adds two numbers with fractions. Returns the error, or null.</summary>
-    public static string? TryAdd(ReadOnlySpan<byte> left, ReadOnlySpan<byte> right, out byte[] sum)
+    public static string? AddOrGetError(ReadOnlySpan<byte> left, ReadOnlySpan<byte> right, out byte[] sum)
     {
         sum = [];
         if (ParseFloat(left) is not { } leftValue || ParseFloat(right) is not { } rightValue)

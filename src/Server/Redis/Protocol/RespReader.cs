@@ -9,7 +9,7 @@ namespace Diststore.Server.Redis.Protocol;
 /// <param name="Arguments">The name and the arguments; empty if there is an error.</param>
 /// <param name="SizeBytes">The approximate memory of the arguments.</param>
 /// <param name="Error">The error for the client, if the command could not be read.</param>
-/// <param name="ErrorCloses">
+/// <param name="ClosesIfRefused">
 /// True if the connection closes in case this request is refused. It is set for protocol errors and a lack of memory.
 /// It is also set for each inline command, even a valid one: any refusal of an inline command closes.
 /// </param>
@@ -18,7 +18,7 @@ internal readonly record struct RespRequest(
     byte[][] Arguments,
     int SizeBytes,
     string? Error = null,
-    bool ErrorCloses = false,
+    bool ClosesIfRefused = false,
     string? SkippedName = null
 );
 
@@ -87,7 +87,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
     }
 
     private static RespRequest ProtocolError(string problem) =>
-        new(Arguments: [], SizeBytes: 0, $"ERR Protocol error: {problem}", ErrorCloses: true);
+        new(Arguments: [], SizeBytes: 0, $"ERR Protocol error: {problem}", ClosesIfRefused: true);
 
     private void ResetCommand()
     {
@@ -222,7 +222,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         // A command that was skipped for lack of memory may be WATCH or MULTI. The next commands must not run without
         // it, so that error closes the connection.
         bool lacksMemory = _skipError == Errors.NoMemory;
-        return new RespRequest(_arguments, HeldBytes, _skipError, ErrorCloses: lacksMemory, _skippedName);
+        return new RespRequest(_arguments, HeldBytes, _skipError, ClosesIfRefused: lacksMemory, _skippedName);
     }
 
     // A full buffer grows to at least four times its size, but never beyond the length of the argument.
@@ -299,7 +299,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         }
 
         int sizeBytes = words.Sum(static argument => Command.ArgumentOverheadBytes + argument.Length);
-        return new RespRequest([.. words], sizeBytes, ErrorCloses: true);
+        return new RespRequest([.. words], sizeBytes, ClosesIfRefused: true);
     }
 
     // Moves one word from the line to the list, without its quotes. Returns false if a quote is not closed.

@@ -87,7 +87,7 @@ internal sealed class RespWriter(int protocol = 2)
     public void Bulk(string text) => Bulk(Encoding.UTF8.GetBytes(text));
 
     /// <summary>Writes a string in which each character stands for one byte (Latin-1), or a null reply.</summary>
-    public void Item(string? item) => BulkOrNull(item is null ? null : Encoding.Latin1.GetBytes(item));
+    public void Latin1BulkOrNull(string? item) => BulkOrNull(item is null ? null : Encoding.Latin1.GetBytes(item));
 
     public void BulkOrNull(byte[]? value)
     {
@@ -155,7 +155,7 @@ internal sealed class RespWriter(int protocol = 2)
         }
         else
         {
-            Item(text);
+            Latin1BulkOrNull(text);
         }
     }
 

@@ -19,7 +19,7 @@ internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
     public Mailbox Mailbox => mailbox;
 
     /// <summary>The session id of another client that gets this one's invalidations (REDIRECT); 0 for none.</summary>
-    public int Redirect { get; set; }
+    public int RedirectSessionId { get; set; }
 
     public bool IsBroadcast => isBroadcast;
 }
@@ -54,7 +54,7 @@ internal sealed partial class KeyTracker(Backend backend)
 
     /// <summary>
     /// Begins to track for a connection, and waits until the first poll has ended. Returns null, or an error. An error
-    /// changes nothing. <paramref name="redirect"/> is the new value of <see cref="Tracking.Redirect"/>.
+    /// changes nothing. <paramref name="redirect"/> is the new value of <see cref="Tracking.RedirectSessionId"/>.
     /// </summary>
     public async Task<string?> AddAsync(Tracking tracking, string[] prefixes, int redirect)
     {
@@ -66,7 +66,7 @@ internal sealed partial class KeyTracker(Backend backend)
                 return Errors.TooManyPrefixes;
             }
 
-            tracking.Redirect = redirect;
+            tracking.RedirectSessionId = redirect;
             _clients.Add(tracking);
             _firstPoll ??= StartPolling();
             firstPollEnded = _firstPoll;
@@ -327,7 +327,7 @@ internal sealed partial class KeyTracker(Backend backend)
         Push? redirected = null;
         foreach (Tracking client in clients)
         {
-            if (client.Redirect == 0)
+            if (client.RedirectSessionId == 0)
             {
                 // A direct invalidation is a push of RESP3. A redirected one is a published message, as in RESP2.
                 direct ??= backend.Pushes.Create(EncodeKeys(keys, protocol: 3), isTailCounted: false, "invalidate");
@@ -341,7 +341,7 @@ internal sealed partial class KeyTracker(Backend backend)
                 "message",
                 Channel
             );
-            if (!backend.Messages.TrySend(Channel, client.Redirect, redirected))
+            if (!backend.Messages.TrySend(Channel, client.RedirectSessionId, redirected))
             {
                 // The target of the redirect has gone. The client would miss invalidations, so it is disconnected.
                 client.Mailbox.Close();
@@ -361,7 +361,7 @@ internal sealed partial class KeyTracker(Backend backend)
             writer.Array(keys.Length);
             foreach (string key in keys)
             {
-                writer.Item(key);
+                writer.Latin1BulkOrNull(key);
             }
         }
 

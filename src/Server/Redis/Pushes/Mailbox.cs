@@ -26,7 +26,7 @@ internal sealed class Mailbox(int id, IClient client)
     private TaskCompletionSource? _arrived; // completed by the next push; null while no caller waits
     private bool _isClosed;
 
-    public int Id => id;
+    public int SessionId => id;
 
     public IClient Client => client;
 

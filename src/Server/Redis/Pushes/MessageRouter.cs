@@ -146,7 +146,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
                 link = _link;
             }
 
-            bool isOpen = await backend.WithinAsync(new ValueTask<bool>(link), began, late: false);
+            bool isOpen = await backend.WithinMaxWaitAsync(new ValueTask<bool>(link), began, late: false);
             lock (_lock)
             {
                 // The link may have ended during the wait. Subscribers of an ended link would get no messages.
@@ -202,7 +202,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     {
         lock (_lock)
         {
-            return _channels.Of(channel).FirstOrDefault(mailbox => mailbox.Id == sessionId);
+            return _channels.Of(channel).FirstOrDefault(mailbox => mailbox.SessionId == sessionId);
         }
     }
 
@@ -241,7 +241,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         _channels.NamesOf(mailbox).Count + _patterns.NamesOf(mailbox).Count;
 
     private ValueTask<MessageReply> ExchangeAsync(MessageRequest request, long? began = null) =>
-        backend.WithinAsync(bus.ExchangeAsync(request), began ?? backend.Time.GetTimestamp(), TimedOut);
+        backend.WithinMaxWaitAsync(bus.ExchangeAsync(request), began ?? backend.Time.GetTimestamp(), TimedOut);
 
     private Task<bool> OpenLink()
     {

@@ -90,7 +90,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
             case ("client", "CACHING") when arguments.Length == 3:
                 return AcceptCaching();
             case ("client", "GETREDIR") when arguments.Length == 2:
-                replies.Integer(Tracking?.Redirect ?? -1); // as in Redis, -1 means that tracking is off
+                replies.Integer(Tracking?.RedirectSessionId ?? -1); // as in Redis, -1 means that tracking is off
                 return null;
             default:
                 return Errors.UnknownSubcommand(arguments);
@@ -165,7 +165,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         // Writes only the header of a push: its type marker and the number of elements. The three elements follow.
         replies.Push(head: "3\r\n"u8, tail: []);
         replies.Bulk(command);
-        replies.Item(channelOrPattern);
+        replies.Latin1BulkOrNull(channelOrPattern);
         replies.Integer(subscriptionCount);
     }
 

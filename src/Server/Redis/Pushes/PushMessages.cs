@@ -53,7 +53,7 @@ internal sealed class PushMessages
         head.Raw(Encoding.ASCII.GetBytes($"{elementCount}\r\n"));
         foreach (string word in words)
         {
-            head.Item(word);
+            head.Latin1BulkOrNull(word);
         }
 
         long bytes = OverheadBytes + head.Length + (isTailCounted ? 0 : tail.Length);

@@ -262,7 +262,7 @@ internal sealed class LuaSandbox
         switch (CommandTable.Find(arguments[0]))
         {
             case null:
-                return $"ERR Unknown Redis command called from script: '{Errors.Quote(arguments[0])}'";
+                return $"ERR Unknown Redis command called from script: '{Errors.ToShortText(arguments[0])}'";
             case { } info when !info.Takes(arguments.Length):
                 return "ERR Wrong number of args calling Redis command from script";
             case { Name: "time" }:
@@ -282,7 +282,7 @@ internal sealed class LuaSandbox
                 ];
                 string?[] stored = Array.ConvertAll(named, _run.Find);
                 return Array.IndexOf(stored, null) is >= 0 and int other
-                    ? $"ERR a script may use only the keys that it gets in KEYS; pass '{Errors.Quote(named[other])}' there"
+                    ? $"ERR a script may use only the keys that it gets in KEYS; pass '{Errors.ToShortText(named[other])}' there"
                     : CommandEvaluator.Evaluate(new Command(arguments, stored!), keys, _reply, lua: null);
         }
     }

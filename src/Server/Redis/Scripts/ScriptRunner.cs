@@ -65,7 +65,7 @@ internal sealed class ScriptRunner(Backend backend)
     {
         string? error = Errors.NothingDone(TooBusy);
         return await InRoundAsync(began, async () =>
-            error = await backend.WithinAsync<string?>(new(LuaThreads.RunAsync(Compile)), began, error)
+            error = await backend.WithinMaxWaitAsync<string?>(new(LuaThreads.RunAsync(Compile)), began, error)
         ) ?? error;
 
         string? Compile(LuaSandbox lua) => lua.Compile(source);
@@ -181,7 +181,7 @@ internal sealed class ScriptRunner(Backend backend)
             loaded = InternalCommands.ReadLoaded(keys, reply, backend.MaxValueBytes);
         }
 
-        List<byte[]> replies = await backend.WithinAsync<List<byte[]>>(
+        List<byte[]> replies = await backend.WithinMaxWaitAsync<List<byte[]>>(
             new(LuaThreads.RunAsync(lua => IsLate(first) ? [] : Evaluate(round, loaded, lua))),
             first.Began,
             late: []
@@ -216,7 +216,7 @@ internal sealed class ScriptRunner(Backend backend)
             failure =
                 commit.Result is null ? commit
                 : commit.Result.Replies[0] is not [(byte)':', ..]
-                    ? new RunOutcome(null, Errors.Unknown("the primary's reply was lost"))
+                    ? new RunOutcome(null, Errors.UnknownOutcome("the primary's reply was lost"))
                 : null;
         }
 

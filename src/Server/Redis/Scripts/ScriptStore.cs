@@ -102,7 +102,7 @@ internal sealed class ScriptStore(Backend backend)
     /// </summary>
     public ValueTask<Command> ResolveAsync(Command command, long began) => ResolveAsync(command, began, found: []);
 
-    private static string NameOf(byte[] digest) => Errors.Quote(digest).ToLowerInvariant();
+    private static string NameOf(byte[] digest) => Errors.ToShortText(digest).ToLowerInvariant();
 
     // Each digest is looked up once. Otherwise one transaction could read and hash a script 29,000 times.
     private async ValueTask<Command> ResolveAsync(

@@ -64,7 +64,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// Limits the FLUSHDB, FLUSHALL and SCRIPT FLUSH commands in progress to the number of databases. A further one is
     /// refused.
     /// </summary>
-    public SemaphoreSlim Flushes { get; } = new(Databases.Count);
+    public SemaphoreSlim FlushSlots { get; } = new(Databases.Count);
 
     public ScriptStore Scripts => field ??= new ScriptStore(this);
 
@@ -90,7 +90,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         ThreadPool.UnsafeQueueUserWorkItem(static loop => _ = loop(), loop, preferLocal: false);
 
     /// <summary>Returns the id of a new session.</summary>
-    public int NextId() => Interlocked.Increment(ref _lastSessionId);
+    public int NextSessionId() => Interlocked.Increment(ref _lastSessionId);
 
     /// <summary>Returns an id for <see cref="ListQuery.Snapshot"/>.</summary>
     public Guid NewSnapshotId() => RandomIds.Create(random);
@@ -193,14 +193,14 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
             return read;
         }
 
-        return WithinAsync(read, began ?? time.GetTimestamp(), TimedOutRead);
+        return WithinMaxWaitAsync(read, began ?? time.GetTimestamp(), TimedOutRead);
     }
 
     /// <summary>
     /// Reads as many of the keys as fit into one result, at least one. A strong read returns them from one state.
     /// </summary>
     public ValueTask<MultiGetResult> GetManyAsync(string[] keys, bool isStrong) =>
-        WithinAsync(
+        WithinMaxWaitAsync(
             store.ReadManyAsync(new MultiGetRequest(keys, OptionsOf(isStrong))),
             time.GetTimestamp(),
             new MultiGetResult(TimedOutRead, Entries: [], Next: null)
@@ -212,14 +212,14 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     public ValueTask<ListResult> ListAsync(ListQuery query, long began)
     {
         var timedOut = new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Node: "", NoAnswer);
-        return WithinAsync(store.ListAsync(query), began, timedOut);
+        return WithinMaxWaitAsync(store.ListAsync(query), began, timedOut);
     }
 
     /// <summary>
     /// Returns the result of a call, or <paramref name="late"/> if <see cref="MaxWait"/> has passed since the timestamp
     /// <paramref name="began"/>.
     /// </summary>
-    public async ValueTask<T> WithinAsync<T>(ValueTask<T> call, long began, T late)
+    public async ValueTask<T> WithinMaxWaitAsync<T>(ValueTask<T> call, long began, T late)
     {
         if (call.IsCompleted)
         {
@@ -272,7 +272,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         );
         while (true)
         {
-            WriteResult result = await WithinAsync(
+            WriteResult result = await WithinMaxWaitAsync(
                 store.WriteAsync(run, stopAttempts.Token),
                 began,
                 late: new WriteResult(WriteOutcome.Unknown, default, "", NoAnswer)
@@ -287,7 +287,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
             {
                 // An earlier attempt may have taken effect, but its record may have expired. The primary refuses all
                 // further attempts as outdated, so the run is settled and its token is not returned.
-                return RunOutcome.Failed(Errors.Unknown("the primary no longer remembers its outcome"));
+                return RunOutcome.Failed(Errors.UnknownOutcome("the primary no longer remembers its outcome"));
             }
 
             // A primary that knows Redis commands never answers a run with this outcome. Only an older version does.
@@ -328,7 +328,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
 
     private static RunOutcome FailureOf(Transaction run, string reason) =>
         run.IsRepeat
-            ? RunOutcome.Failed(Errors.Unknown(reason), run.IdempotencyToken)
+            ? RunOutcome.Failed(Errors.UnknownOutcome(reason), run.IdempotencyToken)
             : RunOutcome.Failed(Errors.NothingDone(reason));
 
     private IdempotencyToken NewIdempotencyToken()

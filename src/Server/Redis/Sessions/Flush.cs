@@ -50,7 +50,7 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
             return refusal;
         }
 
-        if (!backend.Flushes.Wait(TimeSpan.Zero))
+        if (!backend.FlushSlots.Wait(TimeSpan.Zero))
         {
             return Errors.NothingDone("too many flushes are in progress");
         }
@@ -70,11 +70,11 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
             }
 
             LogEndedEarly(backend.Logger, Errors.ReasonOf(error));
-            return Errors.Unknown("the flush has ended early, so some keys may be left; repeat it");
+            return Errors.UnknownOutcome("the flush has ended early, so some keys may be left; repeat it");
         }
         finally
         {
-            backend.Flushes.Release();
+            backend.FlushSlots.Release();
         }
     }
 

@@ -82,7 +82,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     public required Action<IEnumerable<KeyVersion>?> OnWatched { get; init; }
 
     /// <summary>Called with each command of a run and its reply, before the reply is written.</summary>
-    public required Action<Step, byte[]> OnRun { get; init; }
+    public required Action<Step, byte[]> OnRunCommandAnswered { get; init; }
 
     /// <summary>Called with the error of a setup command: one that has <see cref="Step.IsSetup"/>.</summary>
     public required Action<string> OnSetupFailed { get; init; }
@@ -393,7 +393,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
                 OnWatched(isOk ? result!.Versions.TakeLast(step.Command!.Keys.Length) : null);
             }
 
-            OnRun(step, reply);
+            OnRunCommandAnswered(step, reply);
             Finish(reply, isForwarded: true);
         }
     }

@@ -43,7 +43,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     private byte[] _libraryVersion = [];
 
     /// <summary>The id of the session in this process.</summary>
-    public int Id { get; } = backend.NextId();
+    public int Id { get; } = backend.NextSessionId();
 
     /// <summary>The selected database.</summary>
     public int Database { get; set; }
@@ -168,7 +168,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
 
     private string? Authenticate(byte[]? user, byte[] token)
     {
-        string userName = user is null ? DefaultUser : Errors.Quote(user);
+        string userName = user is null ? DefaultUser : Errors.ToShortText(user);
         bool isValid = client.TryAuthenticate(userName, Encoding.UTF8.GetString(token));
         return isValid ? null : WrongTokenError;
     }
@@ -228,7 +228,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
             }
             else
             {
-                error = $"ERR Syntax error in HELLO option '{Errors.Quote(arguments[position])}'";
+                error = $"ERR Syntax error in HELLO option '{Errors.ToShortText(arguments[position])}'";
             }
 
             if (error is not null)
@@ -299,7 +299,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
 
     private static bool MatchesIgnoringCase(byte[] pattern, string settingName)
     {
-        string lowerCasePattern = Errors.Quote(pattern).ToLowerInvariant();
+        string lowerCasePattern = Errors.ToShortText(pattern).ToLowerInvariant();
         return Glob.Matches(Encoding.UTF8.GetBytes(lowerCasePattern), Encoding.ASCII.GetBytes(settingName));
     }
 

@@ -51,7 +51,7 @@ internal sealed class Session
         _pipeline = new Pipeline(backend, client, Replies)
         {
             OnWatched = OnWatched,
-            OnRun = OnRun,
+            OnRunCommandAnswered = OnRun,
             OnSetupFailed = OnSetupFailed,
         };
         _serverCommands = new ServerCommands(backend, client, _knownReply);
@@ -427,7 +427,7 @@ internal sealed class Session
             _client.OnCommand(info, keys, reply);
         }
 
-        if (request.ErrorCloses || LooksLikeHttp(request))
+        if (request.ClosesIfRefused || LooksLikeHttp(request))
         {
             Close();
         }
@@ -664,7 +664,7 @@ internal sealed class Session
                 _knownReply.Error(Errors.LostPrimary);
                 break;
             // The client gets its invalidations itself, without a redirect. That needs RESP3.
-            case "hello" when _pushCommands?.Tracking is { Redirect: 0 } && AsksForResp2(arguments):
+            case "hello" when _pushCommands?.Tracking is { RedirectSessionId: 0 } && AsksForResp2(arguments):
                 _knownReply.Error("ERR RESP2 has no invalidations; send CLIENT TRACKING OFF first");
                 break;
             default:
