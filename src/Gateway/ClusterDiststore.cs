@@ -281,7 +281,14 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             isFinal: static page => page.IsAvailable || page.IsBusy
         );
         return result
-            ?? new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Node: "", NoNodeAnswersReason);
+            ?? new ListResult(
+                IsAvailable: false,
+                Keys: [],
+                Next: null,
+                Position: default,
+                Node: "",
+                NoNodeAnswersReason
+            );
     }
 
     /// <inheritdoc/>

@@ -156,7 +156,11 @@ internal sealed partial class MembershipWatcher(
 
     // Reads a member list from a node or the registry, and updates the pool with it. Returns false if that source did
     // not reply, or if it is cut off from the primary.
-    private async Task<bool> UpdateAndCheckSourceAsync(string sourceName, Func<Task<MemberList>> read, CancellationToken stopping)
+    private async Task<bool> UpdateAndCheckSourceAsync(
+        string sourceName,
+        Func<Task<MemberList>> read,
+        CancellationToken stopping
+    )
     {
         try
         {

@@ -19,7 +19,10 @@ internal sealed partial class OpenGatewayCheck(
     /// <summary>Returns the problem of a gateway that is more open than its nodes, or null.</summary>
     public static string? FindProblem(GatewaySettings settings, ClusterStatus status)
     {
-        string[] nodesWithTokens = [.. status.Nodes.Where(static node => node.RequiresToken).Select(static node => node.Name)];
+        string[] nodesWithTokens =
+        [
+            .. status.Nodes.Where(static node => node.RequiresToken).Select(static node => node.Name),
+        ];
         if (settings.HasTokens || nodesWithTokens.Length == 0)
         {
             return null;

@@ -61,7 +61,9 @@ internal sealed partial class ClusterMonitor(
         int[] holderCounts = [.. holders.Select(static names => names.Length)];
 
         // The primary holds every replicated key, so its count is the cluster's. It is 0 if no primary answered.
-        long clusterKeyCount = nodes.Max(static node => node.Stats is { Role: NodeRole.Primary } primary ? primary.Keys : 0);
+        long clusterKeyCount = nodes.Max(static node =>
+            node.Stats is { Role: NodeRole.Primary } primary ? primary.Keys : 0
+        );
         long heldKeyCountOfAllNodes = nodes.Sum(static node => node.Stats?.Keys ?? 0);
         RankHolders[] ranks = HotKeyRanking.AverageHoldersByRank(holderCounts, clusterKeyCount, heldKeyCountOfAllNodes);
         return new HotKeys(self.Name, processes.Sum(static process => process.KeyReads), hotKeys, ranks);

@@ -41,7 +41,11 @@ internal static class HotKeyRanking
     /// <param name="holderCounts">For each ranked key, from rank 1 on, the number of nodes that hold it.</param>
     /// <param name="clusterKeyCount">The number of keys in the cluster; 0 if it is unknown.</param>
     /// <param name="heldKeyCountOfAllNodes">The sum of the numbers of keys that the nodes hold.</param>
-    public static RankHolders[] AverageHoldersByRank(int[] holderCounts, long clusterKeyCount, long heldKeyCountOfAllNodes)
+    public static RankHolders[] AverageHoldersByRank(
+        int[] holderCounts,
+        long clusterKeyCount,
+        long heldKeyCountOfAllNodes
+    )
     {
         var ranks = new List<RankHolders>();
         for (int firstRank = 1; firstRank <= holderCounts.Length; firstRank *= 2)

@@ -31,6 +31,7 @@ internal sealed partial class MasterRegistryGrain(
     private const string TypeName = "masterregistry";
 
     private MasterRegistry _registry = null!; // grain scheduler only; created on activation
+
     // Decides which failed ticks are logged, so that a lasting failure does not flood the log.
     private readonly RetryLog _tickLogFilter = new();
 

@@ -179,7 +179,6 @@ internal sealed class DamagedStore : IDisposable
                 {
                     applied.Add(batch);
                 }
-
                 // A batch that follows a gap in the log is left out.
                 else if (batch.Before == logEnd)
                 {

@@ -263,7 +263,9 @@ internal sealed class EntryReader : IDisposable
         ArgumentNullException.ThrowIfNull(keys);
         var heads = new EntryHead?[keys.Count];
         int[] leftForThreads = _engine.Use(() => ReadHeadsFromMemory(keys, heads));
-        await ReadInParallelAsync(_headReads, HeadReadThreads, leftForThreads, i => heads[i] = ReadHeadFromDisk(keys[i]));
+        await ReadInParallelAsync(_headReads, HeadReadThreads, leftForThreads, i =>
+            heads[i] = ReadHeadFromDisk(keys[i])
+        );
         return heads;
     }
 
@@ -374,7 +376,12 @@ internal sealed class EntryReader : IDisposable
         try
         {
             ReadOnlySpan<byte> encodedKey = rented.AsSpan(0, Encoding.UTF8.GetBytes(key, rented));
-            return _engine.TryGetFromMemory(ColumnFamily.Entries, encodedKey, row => RowFormat.ReadEntryWithoutValue(key, row), out head);
+            return _engine.TryGetFromMemory(
+                ColumnFamily.Entries,
+                encodedKey,
+                row => RowFormat.ReadEntryWithoutValue(key, row),
+                out head
+            );
         }
         finally
         {

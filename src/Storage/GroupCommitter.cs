@@ -181,7 +181,8 @@ internal sealed class GroupCommitter : IDisposable
 
     // The engine's sequence changes if the operation wrote something. An operation that wrote nothing still waits if
     // earlier ones await their fsync, because its result may depend on them.
-    private bool MustWaitForFsync(long sequenceBefore) => _awaitingFsync.Count > 0 || _engine.Sequence != sequenceBefore;
+    private bool MustWaitForFsync(long sequenceBefore) =>
+        _awaitingFsync.Count > 0 || _engine.Sequence != sequenceBefore;
 
     // Returns the failure for the callers, and makes sure that the store accepts no more writes. The engine stopped
     // writing when it created a StoreFailedException. For any other exception, Engine.Fail does that now.

@@ -33,8 +33,8 @@ internal sealed class RowBatch : IDisposable
 
     /// <param name="engine">The engine that the batch is written to.</param>
     /// <param name="reusedHeaders">
-    /// A dictionary from <see cref="NewHeaderDictionary"/>, which this clears. Consecutive batches share one, because it can grow
-    /// large.
+    /// A dictionary from <see cref="NewHeaderDictionary"/>, which this clears. Consecutive batches share one, because
+    /// it can grow large.
     /// </param>
     public RowBatch(Engine engine, Dictionary<string, RowHeader?> reusedHeaders)
     {
@@ -92,7 +92,11 @@ internal sealed class RowBatch : IDisposable
 
         // One field of the entry row, the mark, holds the time of a tombstone or the hash of a value.
         long mark = entry.IsTombstone ? orderedAtTicks : hash;
-        Put(ColumnFamily.Entries, _keyBuffer, RowFormat.AppendEntryRow(_rowBuffer.Clear(), entry, mark, hasSeparateValue).Written);
+        Put(
+            ColumnFamily.Entries,
+            _keyBuffer,
+            RowFormat.AppendEntryRow(_rowBuffer.Clear(), entry, mark, hasSeparateValue).Written
+        );
         long liveBytes = entry.Value is null ? 0 : _keyBuffer.Written.Length + entry.Value.Length;
         if (hasSeparateValue)
         {
@@ -101,7 +105,11 @@ internal sealed class RowBatch : IDisposable
 
         if (entry.IsTombstone)
         {
-            Put(ColumnFamily.Tombstones, RowFormat.TombstoneKey(_keyBuffer, orderedAtTicks, entry.Version.Sequence, entry.Key), []);
+            Put(
+                ColumnFamily.Tombstones,
+                RowFormat.TombstoneKey(_keyBuffer, orderedAtTicks, entry.Version.Sequence, entry.Key),
+                []
+            );
         }
         else
         {
@@ -138,9 +146,14 @@ internal sealed class RowBatch : IDisposable
 
     /// <summary>Stores a batch of the replicated log that is persisted but not yet applied.</summary>
     public void PutPending(Batch batch) =>
-        Put(ColumnFamily.Pending, RowFormat.PendingKey(_keyBuffer, batch.Last), RowFormat.BuildPendingRow(_rowBuffer, batch).Written);
+        Put(
+            ColumnFamily.Pending,
+            RowFormat.PendingKey(_keyBuffer, batch.Last),
+            RowFormat.BuildPendingRow(_rowBuffer, batch).Written
+        );
 
-    public void DeletePending(Batch batch) => Delete(ColumnFamily.Pending, RowFormat.PendingKey(_keyBuffer, batch.Last));
+    public void DeletePending(Batch batch) =>
+        Delete(ColumnFamily.Pending, RowFormat.PendingKey(_keyBuffer, batch.Last));
 
     /// <summary>Stores a local-only entry. It has no index rows, and its row always includes the value.</summary>
     public void PutLocal(Entry entry)
@@ -266,7 +279,9 @@ internal sealed class RowBatch : IDisposable
         }
 
         byte[] encodedKey = RowFormat.EncodeKey(key);
-        return _engine.Get<RowHeader?>(ColumnFamily.Entries, encodedKey, row => RowFormat.ReadRowHeader(encodedKey.Length, row));
+        return _engine.Get<RowHeader?>(ColumnFamily.Entries, encodedKey, row =>
+            RowFormat.ReadRowHeader(encodedKey.Length, row)
+        );
     }
 
     private void Put(ColumnFamily family, RowWriter key, ReadOnlySpan<byte> row)

@@ -107,7 +107,8 @@ internal static class RowFormat
     }
 
     /// <summary>Builds the row of a separate value.</summary>
-    public static RowWriter BuildValueRow(RowWriter to, Entry entry) => to.Clear().Position(entry.Version).Bytes(entry.Value);
+    public static RowWriter BuildValueRow(RowWriter to, Entry entry) =>
+        to.Clear().Position(entry.Version).Bytes(entry.Value);
 
     /// <summary>
     /// Returns the value in the row of a separate value; <see langword="null"/> if that row belongs to another version.

@@ -96,7 +96,9 @@ internal sealed class StorageInstruments : IDisposable
             state().Applied.Sequence
         );
         AddGauge("diststore.storage.data", "By", "Keys and values of applied entries.", () => state().LiveBytes);
-        AddGauge("diststore.disk.free", "By", "Free bytes of the file system of the data directory.", () => CurrentFreeBytes);
+        AddGauge("diststore.disk.free", "By", "Free bytes of the file system of the data directory.", () =>
+            CurrentFreeBytes
+        );
         AddGauge("diststore.disk.size", "By", "Bytes of the file system of the data directory.", () => DiskSizeBytes);
     }
 

@@ -387,7 +387,8 @@ internal sealed class StoreScanner(
     private static EngineReadOptions ScanOptions(Snapshot snapshot) =>
         new EngineReadOptions().SetVerifyChecksums(true).SetFillCache(false).SetSnapshot(snapshot);
 
-    private static void SeekFirstChangeAfter(RowIterator rows, long since) => SeekNumber(rows, since < 0 ? 0 : since + 1);
+    private static void SeekFirstChangeAfter(RowIterator rows, long since) =>
+        SeekNumber(rows, since < 0 ? 0 : since + 1);
 
     // Seeks in an index whose keys begin with a number: a sequence, or a time in ticks.
     private static void SeekNumber(RowIterator rows, long number) => rows.Seek(new RowWriter().Long(number).Written);

@@ -167,7 +167,9 @@ internal sealed class StoreWriter
     private long? LocalBytesOf(string key)
     {
         byte[] encodedKey = RowFormat.EncodeKey(key);
-        return _engine.Get<long?>(ColumnFamily.Local, encodedKey, row => RowFormat.ReadRowHeader(encodedKey.Length, row).LiveBytes);
+        return _engine.Get<long?>(ColumnFamily.Local, encodedKey, row =>
+            RowFormat.ReadRowHeader(encodedKey.Length, row).LiveBytes
+        );
     }
 
     private RowBatch NewRowBatch() => new(_engine, _reusedHeaders);

@@ -65,7 +65,10 @@ public sealed class AddressOrderTests
         Assert.Equal(2, selector.ReportFailureAndSelectNext(1));
         _time.Advance(EndpointSelector.ReturnDelay);
 
-        Assert.Equal([0, 2, 2], [selector.SelectForNewCall(), selector.SelectForNewCall(), selector.SelectForNewCall()]);
+        Assert.Equal(
+            [0, 2, 2],
+            [selector.SelectForNewCall(), selector.SelectForNewCall(), selector.SelectForNewCall()]
+        );
         _time.Advance(EndpointSelector.ReturnDelay / 2);
 
         // A call that fails there continues with the address that works.

@@ -779,7 +779,12 @@ public sealed class FailoverPolicyTests
         Assert.Null(PlaceOf(Pair, B, Anew(B), settings)); // it has restarted already
         Assert.Null(PlaceOf(Pair, B, B, settings with { MinInSync = 2 }));
         Assert.Null(
-            FailoverPolicy.CreateReservationIfPossible(Pair, B, Seen(FailureDetector.None, Pair, 1, Ping(Anew(A)), Ping(B)), settings)
+            FailoverPolicy.CreateReservationIfPossible(
+                Pair,
+                B,
+                Seen(FailureDetector.None, Pair, 1, Ping(Anew(A)), Ping(B)),
+                settings
+            )
         );
 
         static RestartReservation? PlaceOf(

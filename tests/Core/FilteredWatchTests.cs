@@ -176,7 +176,11 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         }
 
         Assert.Equal(
-            [.. Enumerable.Range(0, ChangeReader.MaxValuesPerScan + 5).Select(static i => $"a{2 * i}"), "along", "along2"],
+            [
+                .. Enumerable.Range(0, ChangeReader.MaxValuesPerScan + 5).Select(static i => $"a{2 * i}"),
+                "along",
+                "along2",
+            ],
             seen
         );
         Assert.Equal(ChangeReader.MaxValuesPerScan, counts[0]);

@@ -112,7 +112,8 @@ internal sealed class ForceElectionCommand : ClusterCommand
         NodeRow? mostAdvanced = rows.MaxBy(EndOfLog);
         if (mostAdvanced is not null && EndOfLog(mostAdvanced).CompareTo(EndOfLog(chosen)) > 0)
         {
-            text += $" {mostAdvanced.Name} holds more of the log, up to {mostAdvanced.LastLogPosition}. Choose it to lose less.";
+            text +=
+                $" {mostAdvanced.Name} holds more of the log, up to {mostAdvanced.LastLogPosition}. Choose it to lose less.";
         }
 
         return text;

@@ -101,7 +101,15 @@ internal sealed partial class CallRunner : IDisposable
                 // The attempt's limit is only for the start of the response. Its body may use the rest of the call's
                 // time.
                 TimeSpan extraTimeForBody = state.Remaining - timeLimit;
-                Attempt<T> attempt = await AttemptAsync(call, bearerToken, addressIndex, timeLimit, parse, cancellationToken, extraTimeForBody)
+                Attempt<T> attempt = await AttemptAsync(
+                        call,
+                        bearerToken,
+                        addressIndex,
+                        timeLimit,
+                        parse,
+                        cancellationToken,
+                        extraTimeForBody
+                    )
                     .ConfigureAwait(false);
                 if (attempt.Failure is not { } failure)
                 {
@@ -191,7 +199,12 @@ internal sealed partial class CallRunner : IDisposable
         {
             while (true)
             {
-                using HttpRequestMessage request = await CreateRequestAsync(call, bearerToken, addressIndex, linked.Token)
+                using HttpRequestMessage request = await CreateRequestAsync(
+                        call,
+                        bearerToken,
+                        addressIndex,
+                        linked.Token
+                    )
                     .ConfigureAwait(false);
                 isSent = true;
                 body = request.Content as SendTrackingContent;

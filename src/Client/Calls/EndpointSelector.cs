@@ -21,7 +21,9 @@ internal sealed class EndpointSelector
         _addresses = [.. options.Addresses];
         _time = options.TimeProvider;
         _prefersFirstAddress = options.AddressOrder == AddressOrder.AsListed;
-        _currentIndex = _prefersFirstAddress ? 0 : (int)(options.RandomSource() * _addresses.Length) % _addresses.Length;
+        _currentIndex = _prefersFirstAddress
+            ? 0
+            : (int)(options.RandomSource() * _addresses.Length) % _addresses.Length;
     }
 
     public int Count => _addresses.Length;

@@ -140,7 +140,9 @@ public sealed class ClusterOperations
             return ParsedResponse<ClusterEvent[]>.None;
         }
 
-        EventsResponse body = await response.ReadJsonAsync(ApiJson.Default.EventsResponse, attemptCancellation).ConfigureAwait(false);
+        EventsResponse body = await response
+            .ReadJsonAsync(ApiJson.Default.EventsResponse, attemptCancellation)
+            .ConfigureAwait(false);
         ApiJson.CheckNoNulls(body.Events);
         return new(body.Events);
     }
@@ -156,7 +158,9 @@ public sealed class ClusterOperations
             return ParsedResponse<ClusterState>.None;
         }
 
-        ClusterState state = await response.ReadJsonAsync(ApiJson.Default.ClusterState, attemptCancellation).ConfigureAwait(false);
+        ClusterState state = await response
+            .ReadJsonAsync(ApiJson.Default.ClusterState, attemptCancellation)
+            .ConfigureAwait(false);
         ApiJson.CheckNoNulls(state.Nodes);
         ApiJson.CheckNoNulls(state.Masters?.Missing ?? []);
         return new(state);

@@ -59,7 +59,8 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
             switch (response.Status)
             {
                 case 200:
-                    DiststoreEntry entry = await ReadEntryAsync(response, key, attemptCancellation).ConfigureAwait(false);
+                    DiststoreEntry entry = await ReadEntryAsync(response, key, attemptCancellation)
+                        .ConfigureAwait(false);
                     return new(new ConditionalReadResult(ConditionalReadStatus.Changed, entry));
                 case 304:
                     return new(new ConditionalReadResult(ConditionalReadStatus.Unchanged, Entry: null));
@@ -210,7 +211,9 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
                 return ParsedResponse<MultiGetPage>.None;
             }
 
-            ReadResponse page = await response.ReadJsonAsync(ApiJson.Default.ReadResponse, attemptCancellation).ConfigureAwait(false);
+            ReadResponse page = await response
+                .ReadJsonAsync(ApiJson.Default.ReadResponse, attemptCancellation)
+                .ConfigureAwait(false);
             DiststoreEntry?[] entries = [.. page.Entries.Select(entry => entry?.ToEntry(response.Node, response.Age))];
             // Next is the index of the first key that the response leaves out. It is null if all keys are answered.
             long answeredKeys = page.Next ?? keys.Length;

@@ -201,7 +201,9 @@ internal sealed class Listings(CallRunner runner, Session? session)
                 return ParsedResponse<ListPage<T>>.None;
             }
 
-            ListResponse body = await response.ReadJsonAsync(ApiJson.Default.ListResponse, attemptCancellation).ConfigureAwait(false);
+            ListResponse body = await response
+                .ReadJsonAsync(ApiJson.Default.ListResponse, attemptCancellation)
+                .ConfigureAwait(false);
             ApiJson.CheckNoNulls(body.Keys);
             T[] entries = [.. body.Keys.Select(entry => convert(entry, response.Node))];
             CheckAdvances(body.Next, after);

@@ -57,7 +57,8 @@ internal sealed class KeySignal : IAsyncDisposable
         {
             // There is no watch, or it failed, for example because the server has too many. If the failure
             // lasts, the contender's next read reports it.
-            await Task.Delay(maxWait < PollInterval ? maxWait : PollInterval, _time, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(maxWait < PollInterval ? maxWait : PollInterval, _time, cancellationToken)
+                .ConfigureAwait(false);
         }
     }
 

@@ -51,7 +51,13 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         long lastLineAt = runner.Time.GetTimestamp();
         for (int attempt = 1; ; attempt++)
         {
-            Attempt<Connection> connectAttempt = await ConnectAsync(query, since, addressIndex, attempt, cancellationToken)
+            Attempt<Connection> connectAttempt = await ConnectAsync(
+                    query,
+                    since,
+                    addressIndex,
+                    attempt,
+                    cancellationToken
+                )
                 .ConfigureAwait(false);
             Failure? failure = connectAttempt.Failure;
             if (connectAttempt.Result.IsResult)

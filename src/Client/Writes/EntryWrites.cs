@@ -191,7 +191,9 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
             return ParsedResponse<DeleteResponse>.None;
         }
 
-        DeleteResponse batch = await response.ReadJsonAsync(ApiJson.Default.DeleteResponse, attemptCancellation).ConfigureAwait(false);
+        DeleteResponse batch = await response
+            .ReadJsonAsync(ApiJson.Default.DeleteResponse, attemptCancellation)
+            .ConfigureAwait(false);
         session?.RecordWrite(response.Sequence);
         return new(batch);
     }
@@ -218,7 +220,9 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     {
         string? idempotencyKey = IdempotencyKeys.Of(options);
         bool isGeneratedByClient = idempotencyKey is not null && options?.IdempotencyKey is null;
-        RetryCondition retryCondition = idempotencyKey is null ? RetryCondition.IfNothingDone : RetryCondition.WithIdempotencyKey;
+        RetryCondition retryCondition = idempotencyKey is null
+            ? RetryCondition.IfNothingDone
+            : RetryCondition.WithIdempotencyKey;
         return new Call(operation, method, target, retryCondition)
         {
             Content = content,

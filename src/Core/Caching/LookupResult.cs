@@ -26,7 +26,9 @@ internal readonly record struct LookupResult(
 {
     /// <summary>Returns whether the entry is fresh enough for a read, given the process' staleness bound.</summary>
     public bool Satisfies(in ReadOptions options, TimeSpan stalenessBound) =>
-        Entry is not null && Age <= options.EffectiveBound(stalenessBound) && CompleteThrough.Sequence >= options.MinSequence;
+        Entry is not null
+        && Age <= options.EffectiveBound(stalenessBound)
+        && CompleteThrough.Sequence >= options.MinSequence;
 
     /// <summary>
     /// Returns the result of a read that this process, <paramref name="processName"/>, answers. Returns

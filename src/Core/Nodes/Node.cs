@@ -620,7 +620,9 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType) =>
-        _context.OnSchedulerAsync(() => _localOnlyEntries.PutAsync(new Entry(key, value, contentType, LogPosition.Zero)));
+        _context.OnSchedulerAsync(() =>
+            _localOnlyEntries.PutAsync(new Entry(key, value, contentType, LogPosition.Zero))
+        );
 
     /// <inheritdoc/>
     public Task<WriteResult> DeleteLocalAsync(string key) =>
@@ -647,7 +649,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<KeysResult> GetKeysAsync(string? after) => _keyLister.ReadAsync(after);
 
     /// <inheritdoc/>
-    public Task<PingReply> PingAsync(bool write) => _context.OnSchedulerAsync(() => _statusReporter.HandlePingAsync(write));
+    public Task<PingReply> PingAsync(bool write) =>
+        _context.OnSchedulerAsync(() => _statusReporter.HandlePingAsync(write));
 
     /// <summary>Runs one tombstone collection now. For tests.</summary>
     internal Task CollectTombstonesAsync() =>

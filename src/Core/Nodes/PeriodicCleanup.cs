@@ -52,11 +52,15 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
     public async Task CollectTombstonesAsync()
     {
         DateTimeOffset orderedBefore = context.Time.GetUtcNow() - context.Settings.TombstoneRetention;
-        await RemoveInStepsAsync(() => context.Store.CollectTombstonesAsync(orderedBefore, FirstSequenceNeededByLearner));
+        await RemoveInStepsAsync(() =>
+            context.Store.CollectTombstonesAsync(orderedBefore, FirstSequenceNeededByLearner)
+        );
         if (FirstSequenceNeededByLearner != long.MaxValue)
         {
             DateTimeOffset orderedBeforeDespiteLearner = orderedBefore - context.Settings.SyncRetention;
-            await RemoveInStepsAsync(() => context.Store.CollectTombstonesAsync(orderedBeforeDespiteLearner, keepFrom: long.MaxValue));
+            await RemoveInStepsAsync(() =>
+                context.Store.CollectTombstonesAsync(orderedBeforeDespiteLearner, keepFrom: long.MaxValue)
+            );
         }
     }
 

@@ -205,7 +205,9 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
         string[] furtherAddresses = [.. AddressesIn(FindNewestVoters(replies)).Except(addresses)];
         if (furtherAddresses.Length > 0)
         {
-            VoterInfo?[] furtherReplies = await Task.WhenAll(furtherAddresses.Select(address => DescribeAsync(address, asking)));
+            VoterInfo?[] furtherReplies = await Task.WhenAll(
+                furtherAddresses.Select(address => DescribeAsync(address, asking))
+            );
             replies = [.. replies, .. furtherReplies];
             addresses = [.. addresses, .. furtherAddresses];
         }

@@ -321,7 +321,8 @@ public sealed partial class Voter : IVoter
     }
 
     /// <summary>Remembers the write count of a voter.</summary>
-    internal void RememberWriteCount(Guid voter, long writeCount) => _writeCounts[voter] = Math.Max(writeCount, _writeCounts.GetValueOrDefault(voter));
+    internal void RememberWriteCount(Guid voter, long writeCount) =>
+        _writeCounts[voter] = Math.Max(writeCount, _writeCounts.GetValueOrDefault(voter));
 
     /// <summary>Returns the write counts of these voters, as far as this process knows.</summary>
     internal IReadOnlyDictionary<Guid, long> WriteCountsOf(VoterSet voters) =>

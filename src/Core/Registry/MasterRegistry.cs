@@ -36,6 +36,7 @@ public sealed class MasterRegistry : IRegistry
 
     private FailureDetector _detector = FailureDetector.None;
     private MasterId? _awaitedMaster; // must reply before a lost view is restored
+
     // The store that the last round could not make the primary, because it lacks acknowledged writes. For operators.
     private OlderStore? _olderStore;
 
@@ -186,7 +187,9 @@ public sealed class MasterRegistry : IRegistry
         }
 
         FailureDetector detector = _detector.WithReplies(replies, _transport.Members, Now);
-        RestartReservation? reservation = stops ? FailoverPolicy.CreateReservationIfPossible(view, master, detector, _settings) : null;
+        RestartReservation? reservation = stops
+            ? FailoverPolicy.CreateReservationIfPossible(view, master, detector, _settings)
+            : null;
         if (reservation is null)
         {
             MasterView replaced = FailoverPolicy.NextView(view, view.Primary, detector);

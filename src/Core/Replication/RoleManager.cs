@@ -20,6 +20,7 @@ internal sealed class RoleManager
     private volatile Learner? _learner;
     private bool _hasStopped;
     private FreshnessTimestamp _enteredAt; // when this node began to act in its view
+
     // The failed primary that this node replaces, with the last time at which it is known to have been alive. Set until
     // this node is ready as the primary, which then logs how long writes have waited.
     private (string Name, FreshnessTimestamp AliveAt)? _lostPrimary;

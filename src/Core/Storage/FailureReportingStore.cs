@@ -45,7 +45,8 @@ internal sealed class FailureReportingStore(
     public ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end) =>
         ReportIfFails(inner.AlignAsync(epoch, epochs, end), onWriteFailed);
 
-    public ValueTask<StoreState> ApplyAsync(LogPosition commit) => ReportIfFails(inner.ApplyAsync(commit), onWriteFailed);
+    public ValueTask<StoreState> ApplyAsync(LogPosition commit) =>
+        ReportIfFails(inner.ApplyAsync(commit), onWriteFailed);
 
     public ValueTask RememberCandidateAsync(long epoch, MasterId candidate) =>
         ReportIfFails(inner.RememberCandidateAsync(epoch, candidate), onWriteFailed);
@@ -111,7 +112,8 @@ internal sealed class FailureReportingStore(
     public ValueTask<bool> DeleteLocalOnlyAsync(string key) =>
         ReportIfFails(inner.DeleteLocalOnlyAsync(key), onWriteFailed);
 
-    public ValueTask<Entry?> ReadLocalOnlyAsync(string key) => ReportIfFails(inner.ReadLocalOnlyAsync(key), onReadFailed);
+    public ValueTask<Entry?> ReadLocalOnlyAsync(string key) =>
+        ReportIfFails(inner.ReadLocalOnlyAsync(key), onReadFailed);
 
     public ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes) =>
         ReportIfFails(inner.ScanLocalOnlyAsync(after, through, maxBytes), onReadFailed);

@@ -32,8 +32,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     /// The timestamp at which the connection became idle; null if it is busy. A connection with running requests counts
     /// as idle too if its client has stalled.
     /// </summary>
-    public long? IdleSince =>
-        Volatile.Read(ref _runningRequests) == 0 ? Volatile.Read(ref _lastEndedAt) : StalledSince;
+    public long? IdleSince => Volatile.Read(ref _runningRequests) == 0 ? Volatile.Read(ref _lastEndedAt) : StalledSince;
 
     /// <summary>True if the client has sent a valid token, or needs none.</summary>
     public bool IsAuthenticated

@@ -29,7 +29,8 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     /// Raises the reservation to a total of <paramref name="totalBytes"/>, unless it has that much already. Returns
     /// false if the additional bytes do not fit.
     /// </summary>
-    public bool TryGrowTo(long totalBytes) => totalBytes <= HeldBytes || memory.TryAcquire(this, totalBytes - HeldBytes);
+    public bool TryGrowTo(long totalBytes) =>
+        totalBytes <= HeldBytes || memory.TryAcquire(this, totalBytes - HeldBytes);
 
     /// <summary>
     /// Waits in a queue until the bytes fit, then reserves them. Returns false after <paramref name="timeout"/>.

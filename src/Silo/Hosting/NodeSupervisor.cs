@@ -91,7 +91,8 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
     /// <summary>
     /// Starts the node. Also returns normally if the disk is full, or if the node fails or the voters stop answering
-    /// during the start. That is recorded as a failure, after which <see cref="RestartOnFailureAsync"/> starts the node again.
+    /// during the start. That is recorded as a failure, after which <see cref="RestartOnFailureAsync"/> starts the node
+    /// again.
     /// </summary>
     /// <exception cref="ConfigurationException">The node cannot start.</exception>
     /// <exception cref="JoinRefusedException">The node may not join the cluster.</exception>

@@ -111,9 +111,9 @@ public sealed class VoterOperator : IDisposable
         Dictionary<string, VoterInfo?> repliesOfJoinList = await DescribeAsync(_options.Join);
         VoterSet? voters = NewestVoterSet(repliesOfJoinList);
         IEnumerable<string> voterAddresses = voters?.All.Select(static voter => voter.Address) ?? [];
-        Dictionary<string, VoterInfo?> repliesOfOtherVoters = await DescribeAsync(
-            [.. voterAddresses.Except(repliesOfJoinList.Keys)]
-        );
+        Dictionary<string, VoterInfo?> repliesOfOtherVoters = await DescribeAsync([
+            .. voterAddresses.Except(repliesOfJoinList.Keys),
+        ]);
 
         // Several names can resolve to one voter.
         IEnumerable<ListedVoter> rows = repliesOfJoinList

@@ -110,7 +110,11 @@ public static partial class OwnerImpersonation
         // These calls report no errors. So the condition below reads the ids back by calling them with InvalidId.
         _ = SetFileSystemGroup(owner.Group);
         _ = SetFileSystemUser(owner.User);
-        if (!areGroupsDropped || SetFileSystemGroup(InvalidId) != owner.Group || SetFileSystemUser(InvalidId) != owner.User)
+        if (
+            !areGroupsDropped
+            || SetFileSystemGroup(InvalidId) != owner.Group
+            || SetFileSystemUser(InvalidId) != owner.User
+        )
         {
             throw Unusable(
                 path,

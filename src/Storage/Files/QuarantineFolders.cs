@@ -66,7 +66,11 @@ public sealed class QuarantineFolders(string dataPath)
 
     /// <summary>Replaces the description of a quarantined store.</summary>
     public void WriteDescription(string name, string description) =>
-        WriteAtomically(Path.Combine(PathOf(name), TemporaryName), Path.Combine(PathOf(name), DescriptionName), description);
+        WriteAtomically(
+            Path.Combine(PathOf(name), TemporaryName),
+            Path.Combine(PathOf(name), DescriptionName),
+            description
+        );
 
     /// <summary>Marks the store in the data directory for quarantine, unless it is already marked.</summary>
     /// <param name="at">The time, which becomes the name of the quarantined store.</param>
@@ -85,7 +89,11 @@ public sealed class QuarantineFolders(string dataPath)
             name = $"{time}-{i}";
         }
 
-        WriteAtomically(Path.Combine(dataPath, TemporaryName), Path.Combine(dataPath, MarkerPrefix + name), description);
+        WriteAtomically(
+            Path.Combine(dataPath, TemporaryName),
+            Path.Combine(dataPath, MarkerPrefix + name),
+            description
+        );
     }
 
     /// <summary>

@@ -56,7 +56,9 @@ public sealed class ScrubTests : IDisposable
                     var earlier = new Entry("k005000", [1], null, new LogPosition(1, 1));
                     db.Put(
                         key,
-                        RowFormat.AppendEntryRow(new RowWriter(), earlier, EntryHash.Of(key, earlier)).Written.ToArray(),
+                        RowFormat
+                            .AppendEntryRow(new RowWriter(), earlier, EntryHash.Of(key, earlier))
+                            .Written.ToArray(),
                         entries
                     );
                     break;

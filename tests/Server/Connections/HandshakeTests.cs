@@ -105,7 +105,12 @@ public sealed class HandshakeTests
                 [Key],
                 Context
             ),
-            "another cluster" => ConnectAsync(ClusterPort.Silo, Node, [Key], Handshake.TranscriptEnd("other", [1, 2, 3])),
+            "another cluster" => ConnectAsync(
+                ClusterPort.Silo,
+                Node,
+                [Key],
+                Handshake.TranscriptEnd("other", [1, 2, 3])
+            ),
             _ => ConnectAsync(ClusterPort.Silo, Node, [Key], Handshake.TranscriptEnd("diststore", [1, 2, 4])),
         };
         HandshakeException refused = await Assert.ThrowsAsync<HandshakeException>(() => connecting);

@@ -83,7 +83,10 @@ public sealed class ListenerBoundsTests
             $"CLIENT TRACKING ON BCAST PREFIX {Name(NamesIn256KiB)} REDIRECT {subscriber.Commands.Mailbox.SessionId}"
         );
 
-        Assert.Equal(("OOM this process tracks too many prefixes", 0), (error, client.Commands.Tracking!.RedirectSessionId));
+        Assert.Equal(
+            ("OOM this process tracks too many prefixes", 0),
+            (error, client.Commands.Tracking!.RedirectSessionId)
+        );
     }
 
     [Theory]

@@ -337,7 +337,10 @@ public sealed record StoreState(
             Cursor = cursor,
             SyncedThrough = null,
             // The pages may bring expired records with any sequence, so the purge must start over.
-            Idempotency = Idempotency with { PurgedThrough = 0 },
+            Idempotency = Idempotency with
+            {
+                PurgedThrough = 0,
+            },
             ShortIdempotency = ShortIdempotency with { PurgedThrough = 0 },
         };
     }
@@ -496,7 +499,8 @@ public sealed record StoreState(
             // watchers cannot continue from an earlier position, because changes may be missing. But pending batches
             // that follow the highest entry keep their positions, so a watcher that has seen one can continue.
             ImmutableList<Batch> pending = PendingAfter(highestVersion);
-            LogPosition start = pending.Count > 0 ? highestVersion : new LogPosition(view.Epoch, highestVersion.Sequence + 1);
+            LogPosition start =
+                pending.Count > 0 ? highestVersion : new LogPosition(view.Epoch, highestVersion.Sequence + 1);
             started = started with
             {
                 Epochs = Epochs.With(start.Epoch, start.Sequence),

@@ -48,6 +48,7 @@ internal sealed class ClusterObserver(
     // still report it after another store has become the primary.
     private OlderStore? _refusedOlderStore;
     private long _epochAtLastUpdate; // the epoch of the newest view at the last update
+
     // Views up to this epoch existed before the registry's last reply. If that reply had no view, such a view is lost.
     // A view with a higher epoch may have been stored after the reply.
     private long _epochCoveredByRegistryReply;
@@ -79,14 +80,17 @@ internal sealed class ClusterObserver(
     /// uses this list to choose a node for itself or for a learner. Both would call the primary directly, so a reply
     /// through a relay does not count.
     /// </summary>
-    public MasterId[]? ReachedNodes => context.Time.GetElapsedTime(_lastRoundStartedAt) < MaxAgeOfReachedNodes ? _reachedNodes : null;
+    public MasterId[]? ReachedNodes =>
+        context.Time.GetElapsedTime(_lastRoundStartedAt) < MaxAgeOfReachedNodes ? _reachedNodes : null;
 
     /// <summary>
     /// Returns whether this view is the newest, and none of its in-sync masters has answered in the last
     /// <see cref="RoundsBeforeOutage"/> rounds.
     /// </summary>
     public bool HasLostAllMastersOf(MasterView view) =>
-        _outageRounds == RoundsBeforeOutage && _availability.Refusal == WriteRefusal.MastersMissing && views.Newest == view;
+        _outageRounds == RoundsBeforeOutage
+        && _availability.Refusal == WriteRefusal.MastersMissing
+        && views.Newest == view;
 
     /// <summary>Runs until the node stops.</summary>
     public async Task RunAsync()
@@ -339,7 +343,8 @@ internal sealed class ClusterObserver(
     private void CountAndLogOutage()
     {
         int before = _outageRounds;
-        bool cannotReplacePrimary = _availability.Refusal == WriteRefusal.PrimarySilent && !_availability.IsRegistryReachable;
+        bool cannotReplacePrimary =
+            _availability.Refusal == WriteRefusal.PrimarySilent && !_availability.IsRegistryReachable;
         bool isOutage = _availability.Refusal == WriteRefusal.MastersMissing || cannotReplacePrimary;
         _outageRounds = isOutage ? Math.Min(before + 1, RoundsBeforeOutage) : 0;
         if (_outageRounds == RoundsBeforeOutage && before < RoundsBeforeOutage && views.Newest is { } view)

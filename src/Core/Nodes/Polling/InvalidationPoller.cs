@@ -101,7 +101,13 @@ internal sealed class InvalidationPoller
             bool isSecondary = _roleManager.Role == NodeRole.Secondary;
             LocalEntriesReport report = _roleManager.LocalEntries.CreateReport(_primaryTimestamp);
             LocalCache.CopyState copies = _roleManager.Copies.CurrentState;
-            var request = new InvalidationRequest(view.Epoch, isSecondary, copies.History, copies.CompleteThrough, report);
+            var request = new InvalidationRequest(
+                view.Epoch,
+                isSecondary,
+                copies.History,
+                copies.CompleteThrough,
+                report
+            );
             FreshnessTimestamp sentAt = FreshnessTimestamp.Now(_context.Time);
             InvalidationReply? reply = await _context.CallAsync(
                 view.Primary.Name,

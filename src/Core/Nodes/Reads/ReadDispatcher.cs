@@ -123,7 +123,8 @@ internal sealed class ReadDispatcher(
     }
 
     // IsExpiryUnknown means that this node holds an entry, but cannot tell whether it has expired.
-    private static bool HoldsPossiblyLiveEntry(in LookupResult found) => found.Entry is not null || found.IsExpiryUnknown;
+    private static bool HoldsPossiblyLiveEntry(in LookupResult found) =>
+        found.Entry is not null || found.IsExpiryUnknown;
 
     // Returns the results of the first keys, up to maxValueBytes. Only the last result can be a failure. If this node
     // holds all keys, the read completes on the caller's thread.

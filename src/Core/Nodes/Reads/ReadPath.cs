@@ -223,7 +223,12 @@ internal sealed class ReadPath(
         }
 
         context.Instruments.ReadMissed(replies.Length);
-        return [.. replies.Select(reply => reply.Reply.Entry is null ? NotFound(reply) : KeepCopyAndReturnFound(reply, options))];
+        return
+        [
+            .. replies.Select(reply =>
+                reply.Reply.Entry is null ? NotFound(reply) : KeepCopyAndReturnFound(reply, options)
+            ),
+        ];
     }
 
     // Reads a key from the primary, without looking for copies on other nodes. The who-has query below only looks for a

@@ -43,7 +43,14 @@ internal sealed class SnapshotPath(
             entries = await reply.FetchAllEntriesAsync(ReadPartAsync);
         }
 
-        return MultiGetResult.Of(reply, entries, Name, query.Keys.Length, sentAt.Age(context.Time), observer.LatestAvailability);
+        return MultiGetResult.Of(
+            reply,
+            entries,
+            Name,
+            query.Keys.Length,
+            sentAt.Age(context.Time),
+            observer.LatestAvailability
+        );
     }
 
     private Task<SnapshotPart?> ReadPartAsync(string node, Guid id, int from) =>

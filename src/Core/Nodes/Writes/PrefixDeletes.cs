@@ -45,7 +45,8 @@ internal sealed class PrefixDeletes(
             PrefixDeleteReply? reply = await DeletePageAsync();
             if (reply is { Status: WriteOutcome.Busy } && deletedCount > 0 && deletedThrough is not null)
             {
-                // The earlier pages are done, and the primary has refused this one. Report success, and that keys remain.
+                // The earlier pages are done, and the primary has refused this one. Report success, and that keys
+                // remain.
                 break;
             }
 
@@ -66,7 +67,11 @@ internal sealed class PrefixDeletes(
             }
         }
 
-        return await DropCopiesAndReportDoneAsync(new DeletedKeys(request.Prefix, resumeAfterKey, deletedThrough.Value), deletedCount, lastDeletePosition);
+        return await DropCopiesAndReportDoneAsync(
+            new DeletedKeys(request.Prefix, resumeAfterKey, deletedThrough.Value),
+            deletedCount,
+            lastDeletePosition
+        );
 
         async Task<PrefixDeleteReply?> DeletePageAsync()
         {
@@ -90,7 +95,13 @@ internal sealed class PrefixDeletes(
             {
                 locator.OnPrimaryFailed(view, repliedView: null);
                 string reason = observer.LatestAvailability.NoAnswerReason;
-                return new PrefixDeleteReply(WriteOutcome.Unknown, Deleted: 0, Next: resumeAfterKey, View: null, reason);
+                return new PrefixDeleteReply(
+                    WriteOutcome.Unknown,
+                    Deleted: 0,
+                    Next: resumeAfterKey,
+                    View: null,
+                    reason
+                );
             }
 
             if (reply.Status != WriteOutcome.Done)
@@ -111,7 +122,11 @@ internal sealed class PrefixDeletes(
     // A read on this node must not show the deleted keys again. A poll of the primary drops their copies, and costs one
     // call that other requests share. OnDeletedAsync searches all copies for the prefix only if the poll did not reach
     // lastDeletePosition, because that search keeps the scheduler busy.
-    private async Task<PrefixDeleteResult> DropCopiesAndReportDoneAsync(DeletedKeys deletedKeys, long deletedCount, LogPosition lastDeletePosition)
+    private async Task<PrefixDeleteResult> DropCopiesAndReportDoneAsync(
+        DeletedKeys deletedKeys,
+        long deletedCount,
+        LogPosition lastDeletePosition
+    )
     {
         await poller.RefreshAsync();
         await roleManager.Copies.OnDeletedAsync(deletedKeys, lastDeletePosition);

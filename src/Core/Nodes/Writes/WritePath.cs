@@ -60,7 +60,8 @@ internal sealed class WritePath(
                 cancellationToken: clientGone
             );
         }
-        catch (Exception e) when (earlierUnknownReply is not null && e is (OperationCanceledException or StoreFailedException))
+        catch (Exception e)
+            when (earlierUnknownReply is not null && e is (OperationCanceledException or StoreFailedException))
         {
             lastReply = null; // this node is stopping or has failed
         }
@@ -75,7 +76,12 @@ internal sealed class WritePath(
 
         if (lastReply is null)
         {
-            return new WriteResult(WriteOutcome.Unavailable, Version: default, Name, observer.LatestAvailability.NoAnswerReason);
+            return new WriteResult(
+                WriteOutcome.Unavailable,
+                Version: default,
+                Name,
+                observer.LatestAvailability.NoAnswerReason
+            );
         }
 
         return await UpdateOwnDataAndGetResultAsync(transaction, lastReply, sentAt);
@@ -188,7 +194,11 @@ internal sealed class WritePath(
         }
     }
 
-    private async Task<WriteReply> WriteAsPrimaryAsync(MasterView view, WriteRequest request, CancellationToken clientGone)
+    private async Task<WriteReply> WriteAsPrimaryAsync(
+        MasterView view,
+        WriteRequest request,
+        CancellationToken clientGone
+    )
     {
         await roleManager.Views.AdoptAndWaitAsync(view);
         if (roleManager.Primary is { } primary)
@@ -200,7 +210,11 @@ internal sealed class WritePath(
     }
 
     // Updates this node's copies or store, because the client's next read here must see the write.
-    private async Task<WriteResult> UpdateOwnDataAndGetResultAsync(Transaction transaction, WriteReply reply, long sentAt)
+    private async Task<WriteResult> UpdateOwnDataAndGetResultAsync(
+        Transaction transaction,
+        WriteReply reply,
+        long sentAt
+    )
     {
         WriteResult result = ToResult(reply, Name);
         roleManager.Copies.OnWritten(transaction, result, context.Time.GetElapsedTime(sentAt));

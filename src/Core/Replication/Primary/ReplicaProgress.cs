@@ -16,6 +16,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
 
     private PeerLink? _link; // set while batches are sent
     private long _attempt; // number of the learner's current sync attempt
+
     // The end of the log when the stream began. Once the learner has persisted it, the registry is asked to add the
     // learner to the in-sync set.
     private long _admissionSequence;

@@ -336,7 +336,8 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     }
 
     // Also true if there is no required acknowledger, because the acknowledged sequence is long.MaxValue then.
-    private bool IsPersistedByOther(LogPosition position) => primary.OtherMaster.AcknowledgedSequence >= position.Sequence;
+    private bool IsPersistedByOther(LogPosition position) =>
+        primary.OtherMaster.AcknowledgedSequence >= position.Sequence;
 
     private async Task VerifyAndAnswerAsync(List<WaitingWrite> writes)
     {

@@ -103,7 +103,6 @@ internal sealed class ChangeFeed(
             hasPage = true;
             return page;
         }
-
         // The filter lets a TimeoutException of the read itself through. Only the timeout of this wait gives null.
         catch (TimeoutException) when (!read.Done.Task.IsFaulted)
         {

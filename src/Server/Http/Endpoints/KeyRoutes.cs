@@ -40,7 +40,12 @@ internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
         return _responses.WriteAsync(context, diststore.GetAsync(key, readOptions));
     }
 
-    private async Task ReadConditionallyAsync(HttpContext context, string key, ReadOptions readOptions, Condition condition)
+    private async Task ReadConditionallyAsync(
+        HttpContext context,
+        string key,
+        ReadOptions readOptions,
+        Condition condition
+    )
     {
         ReadResult result = await diststore.GetAsync(key, readOptions);
         LogPosition? version = result.Entry?.Version;

@@ -37,7 +37,13 @@ internal sealed class ListRoutes(IDiststore diststore)
         string? count = parameters[5];
         IHeaderDictionary headers = context.Request.Headers;
         if (
-            !ConsistencyHeaders.TryRead(headers, consistency, ReadScope.Replicated, out ReadOptions readOptions, out problem)
+            !ConsistencyHeaders.TryRead(
+                headers,
+                consistency,
+                ReadScope.Replicated,
+                out ReadOptions readOptions,
+                out problem
+            )
             || !TryGetFields(values, count, out ListFields fields, out problem)
             || !TryGetLimit(limitText, fields, out int limit, out problem)
         )

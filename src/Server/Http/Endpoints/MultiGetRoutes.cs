@@ -104,7 +104,8 @@ internal sealed class MultiGetRoutes(
         headers.CacheControl = KnownHeaders.NoStore;
         ResponseWriter.SetSandboxHeaders(headers);
         NodeHeaders.Set(headers, result.Read);
-        int maxBodyBytes = ResponseOverheadBytes + result.Entries.Select((entry, i) => MaxJsonBytes(keys[i], entry)).Sum();
+        int maxBodyBytes =
+            ResponseOverheadBytes + result.Entries.Select((entry, i) => MaxJsonBytes(keys[i], entry)).Sum();
         if (maxBodyBytes > ResponseWriter.PieceBytes)
         {
             return SendLargeAsync(context, query, result, maxBodyBytes);
@@ -116,7 +117,12 @@ internal sealed class MultiGetRoutes(
 
     // Reserves memory for the largest possible body and for Kestrel's buffer, before it creates the body. If the memory
     // is not available, the keys are read again after a wait, so the waiting request holds no values.
-    private async Task SendLargeAsync(HttpContext context, MultiGetRequest query, MultiGetResult result, int maxBodyBytes)
+    private async Task SendLargeAsync(
+        HttpContext context,
+        MultiGetRequest query,
+        MultiGetResult result,
+        int maxBodyBytes
+    )
     {
         using MemoryLease lease = MemoryWait.Open(context, memory);
         int neededBytes = maxBodyBytes + ResponseWriter.BufferedBytes;

@@ -135,7 +135,8 @@ internal sealed class PlainRoutes(
     )
     {
         Span<string?> parameters = [null];
-        bool isValid = target.TryGetKey(out key, out problem) && target.TryGetParameters(["node"], parameters, out problem);
+        bool isValid =
+            target.TryGetKey(out key, out problem) && target.TryGetParameters(["node"], parameters, out problem);
         node = parameters[0];
         return isValid;
     }
@@ -146,7 +147,13 @@ internal sealed class PlainRoutes(
         await ResponseWriter.WriteAsync(context, result, node, WriteNoContentAsync);
     }
 
-    private async Task StoreBodyAsync(HttpContext context, string key, bool isLocalOnly, string? node, string? idempotencyKey)
+    private async Task StoreBodyAsync(
+        HttpContext context,
+        string key,
+        bool isLocalOnly,
+        string? node,
+        string? idempotencyKey
+    )
     {
         HttpRequest request = context.Request;
         using MemoryLease lease = memory.OpenForBody(request.ContentLength);
@@ -205,7 +212,13 @@ internal sealed class PlainRoutes(
         return RequestAccess.ProblemWithWrites(context, [form.Key]);
     }
 
-    private async Task StoreAsync(HttpContext context, Write write, string? idempotencyKey, bool isLocalOnly, string? node)
+    private async Task StoreAsync(
+        HttpContext context,
+        Write write,
+        string? idempotencyKey,
+        bool isLocalOnly,
+        string? node
+    )
     {
         WriteResult result;
         if (isLocalOnly)

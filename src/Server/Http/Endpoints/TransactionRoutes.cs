@@ -75,7 +75,10 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
     {
         if (result.Outcome == WriteOutcome.ConditionFailed)
         {
-            return Problems.WriteAsync(context, ApiProblem.TransactionConditionsFailed(result.Node, result.Failed ?? []));
+            return Problems.WriteAsync(
+                context,
+                ApiProblem.TransactionConditionsFailed(result.Node, result.Failed ?? [])
+            );
         }
 
         return ResponseWriter.WriteAsync(context, result, requestedNode: null, WriteResultsAsync);
@@ -94,7 +97,9 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
         new(
             operation.Key,
             // The version is zero if the operation has written no entry.
-            result.Version == LogPosition.Zero ? null : result.Version.ToString(),
+            result.Version == LogPosition.Zero
+                ? null
+                : result.Version.ToString(),
             result.Number?.ToString(CultureInfo.InvariantCulture)
         );
 }

@@ -36,7 +36,11 @@ internal static class IdempotencyKeys
     /// Parses the idempotency key, and checks the other <c>Idempotency-</c> headers. <paramref name="idempotencyKey"/>
     /// is null if the request has none.
     /// </summary>
-    public static bool TryRead(IHeaderDictionary headers, out string? idempotencyKey, [NotNullWhen(false)] out string? problem)
+    public static bool TryRead(
+        IHeaderDictionary headers,
+        out string? idempotencyKey,
+        [NotNullWhen(false)] out string? problem
+    )
     {
         idempotencyKey = null;
         problem = null;

@@ -63,7 +63,6 @@ internal sealed class StreamSink(
         {
             return await flush.WaitAsync(timeout, time, cancellationToken);
         }
-
         // The filter lets a TimeoutException of the flush itself through. Only the timeout of this wait is converted.
         catch (TimeoutException) when (!flush.IsFaulted)
         {

@@ -80,7 +80,10 @@ public sealed class CommandEvaluator : ICommandEvaluator
         LuaSandbox? lua
     )
     {
-        if (keys.IsRedisQuotaReached && parts.Any(static part => CommandTable.Find(part.Arguments[0]) is { Grows: true }))
+        if (
+            keys.IsRedisQuotaReached
+            && parts.Any(static part => CommandTable.Find(part.Arguments[0]) is { Grows: true })
+        )
         {
             return $"EXECABORT Transaction discarded because of: {Errors.DataLimitReached}";
         }

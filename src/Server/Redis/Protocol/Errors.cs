@@ -15,10 +15,12 @@ internal static class Errors
     public const string Malformed =
         "ERR the value does not have the format of its media type; an HTTP client has stored it, and DEL removes it";
     public const string NoScript = "NOSCRIPT No matching script. Please use EVAL.";
+
     /// <summary>The cluster has no room for more data. The first words are those of Redis.</summary>
     public const string DataLimitReached =
         "OOM command not allowed when used memory > 'maxmemory': the data has reached 90 % of Data:MaxBytes";
     public const string LostPrimary = "LOADING this process reaches no primary; try again, or try another one";
+
     /// <summary>This process has no memory for the command or its reply at the moment.</summary>
     public const string NoMemory = "LOADING nothing was done: Limits:MaxBytesInFlight is reached; try again";
     public const string EarlierFailed =
