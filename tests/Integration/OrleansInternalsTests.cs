@@ -6,7 +6,6 @@ using Diststore.Silo.Hosting;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Orleans.Runtime;
 
 namespace Diststore.Integration.Tests;
 

@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Net;
 using Diststore.Silo.Voters;
 using Microsoft.Extensions.Logging.Abstractions;
-using Orleans.Runtime;
 
 namespace Diststore.Server.Tests.Silo;
 

@@ -3,7 +3,6 @@ using Diststore.Core.Model;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Voters;
 using Microsoft.Extensions.Logging.Abstractions;
-using Orleans.Runtime;
 
 namespace Diststore.Server.Tests.Silo;
 
