@@ -43,8 +43,8 @@ internal static class CommandLine
             return Task.FromResult(ExitCode.Usage);
         }
 
-        // Ctrl-C cancels the command, which then has ProcessTerminationTimeout to end. In a test it is null, so that
-        // the library does not handle the signals of the test's process.
+        // Ctrl-C cancels the command, and the command must then end within ProcessTerminationTimeout. In a test that
+        // timeout is null, so that System.CommandLine does not handle the signals of the test's process.
         var configuration = new InvocationConfiguration
         {
             EnableDefaultExceptionHandler = false,
@@ -58,12 +58,15 @@ internal static class CommandLine
     /// <summary>Parses the arguments.</summary>
     public static ParseResult Parse(string[] args, Terminal terminal)
     {
-        // An argument that begins with @ is a key or a value, not a response file.
+        // An argument that begins with @ is a key or a value. By default System.CommandLine would read it as the name
+        // of a file with more arguments (a "response file").
         var configuration = new ParserConfiguration { ResponseFileTokenReplacer = null };
         return CreateRoot(terminal, args.FirstOrDefault()).Parse(args, configuration);
     }
 
-    /// <summary>Returns the error in a command line, or null if there is none or help was requested.</summary>
+    /// <summary>
+    /// Returns the error in a command line. Returns null if there is no error, or if help was requested.
+    /// </summary>
     public static string? FindError(ParseResult parsed)
     {
         bool runsCommand = parsed.Action == parsed.CommandResult.Command.Action;
@@ -86,8 +89,8 @@ internal static class CommandLine
     }
 
     /// <summary>
-    /// Creates the root command. If the first argument names a command, only that one is created, so that the program
-    /// starts faster.
+    /// Creates the root command. If the first argument names a command, only that subcommand is created, so that the
+    /// program starts faster.
     /// </summary>
     public static RootCommand CreateRoot(Terminal terminal, string? firstArgument = null)
     {

@@ -12,12 +12,13 @@ namespace Diststore.Client;
 
 /// <summary>A client for a Diststore cluster. Thread-safe: use one instance per process.</summary>
 /// <remarks>
-/// Expected outcomes are results. Failures throw a <see cref="DiststoreException"/>. A canceled write may be applied.
+/// An expected outcome, such as a failed condition, is returned as a result. Failures throw a
+/// <see cref="DiststoreException"/>. A canceled write may still be applied.
 /// </remarks>
 public sealed class DiststoreClient : IDisposable
 {
-    // A session (see StartSession) is a second instance of this class. It shares the options, the runner and the leases
-    // with the client that started it.
+    // A session (see StartSession) is a second instance of this class. It shares _options, _runner and _leases with the
+    // instance that started the session.
     private readonly DiststoreClientOptions _options;
     private readonly CallRunner _runner;
     private readonly ClientInstruments? _instruments; // null in a session, which owns nothing to dispose
@@ -75,14 +76,16 @@ public sealed class DiststoreClient : IDisposable
     public ClusterOperations Cluster => new(_runner, _options.Timeout);
 
     /// <summary>
-    /// The sequence of the last write in this session, or 0 if this client is not a session. Pass it to
+    /// The log sequence of the last write in this session, or 0 if this client is not a session. Pass the sequence to
     /// <see cref="StartSession"/> to continue the session in another process.
     /// </summary>
     public long SessionSequence => _session?.Sequence ?? 0;
 
-    /// <summary>Creates a client whose reads show its own writes, whichever node responds.</summary>
-    /// <param name="sequence">The sequence of a write made elsewhere that reads must also show.</param>
-    /// <returns>A client that shares the connections of this one. It need not be disposed.</returns>
+    /// <summary>Creates a session: a client whose reads show its own writes, whichever node responds.</summary>
+    /// <param name="sequence">
+    /// The log sequence of a write that was made elsewhere. The session's reads show that write too.
+    /// </param>
+    /// <returns>The session. It shares the connections of this client, and need not be disposed.</returns>
     public DiststoreClient StartSession(long sequence = 0)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(sequence);
@@ -104,7 +107,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Reads a key and deserializes its value from JSON. Returns null if the key does not exist.</summary>
     /// <param name="key">The key.</param>
     /// <param name="type">
-    /// The metadata of the type, from a source-generated context. This works with native AOT.
+    /// The JSON metadata of the value's type, from a source-generated context, so that the call works with native AOT.
     /// </param>
     /// <param name="options">The options of the read.</param>
     /// <param name="cancellationToken">Cancels the read.</param>
@@ -167,7 +170,7 @@ public sealed class DiststoreClient : IDisposable
         CancellationToken cancellationToken = default
     ) => _reads.OpenAsync(key, range, options, cancellationToken);
 
-    /// <summary>Reads any number of keys, in their order, but not from one snapshot.</summary>
+    /// <summary>Reads any number of keys, in the given order, but not from one snapshot.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
     public IAsyncEnumerable<KeyValuePair<string, DiststoreEntry?>> GetManyAsync(
         IEnumerable<string> keys,
@@ -179,8 +182,12 @@ public sealed class DiststoreClient : IDisposable
         return _reads.GetManyAsync(keys, options, cancellationToken);
     }
 
-    /// <summary>Reads up to 1,000 keys from one consistent snapshot. Keys that do not exist are null.</summary>
-    /// <exception cref="DiststoreResponseException">The values exceed the size of a snapshot, about 8 MiB.</exception>
+    /// <summary>
+    /// Reads up to 1,000 keys from one consistent snapshot. The entry is null for a key that does not exist.
+    /// </summary>
+    /// <exception cref="DiststoreResponseException">
+    /// The values exceed the maximum size of a snapshot, about 8 MiB.
+    /// </exception>
     /// <exception cref="DiststoreException">The read failed.</exception>
     public Task<IReadOnlyList<DiststoreEntry?>> GetSnapshotAsync(
         IReadOnlyList<string> keys,
@@ -192,7 +199,7 @@ public sealed class DiststoreClient : IDisposable
         return _reads.GetSnapshotAsync(keys, options, cancellationToken);
     }
 
-    /// <summary>Lists keys without values, ordered by their UTF-8 bytes.</summary>
+    /// <summary>Lists keys without values, ordered by the UTF-8 bytes of the keys.</summary>
     /// <exception cref="DiststoreException">No master responded.</exception>
     public IAsyncEnumerable<EntryInfo> ListAsync(
         string prefix = "",
@@ -200,7 +207,7 @@ public sealed class DiststoreClient : IDisposable
         CancellationToken cancellationToken = default
     ) => _listings.ListAsync(prefix, options, cancellationToken);
 
-    /// <summary>Lists keys with their values, ordered by their UTF-8 bytes.</summary>
+    /// <summary>Lists keys with their values, ordered by the UTF-8 bytes of the keys.</summary>
     /// <exception cref="DiststoreException">No master responded.</exception>
     public IAsyncEnumerable<DiststoreEntry> ListEntriesAsync(
         string prefix = "",
@@ -256,7 +263,9 @@ public sealed class DiststoreClient : IDisposable
         );
     }
 
-    /// <summary>Stores the rest of a stream. The write is retried only if the stream can seek.</summary>
+    /// <summary>
+    /// Stores a stream from its current position to its end. The write is retried only if the stream can seek.
+    /// </summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
     public Task<WriteResult> PutAsync(
@@ -354,14 +363,15 @@ public sealed class DiststoreClient : IDisposable
     public Task<long> DeleteAllAsync(CancellationToken cancellationToken = default) =>
         _writes.DeletePrefixAsync(prefix: null, cancellationToken);
 
-    /// <summary>Waits for a lease, a lock that other processes cannot have at the same time.</summary>
+    /// <summary>Waits for a lease: a lock that only one holder can have at a time.</summary>
     /// <remarks>
-    /// If the cluster does not respond, this waits until it does. Only the cancellation token limits the time.
+    /// If the cluster is unavailable, this method waits for the cluster to return. Only the cancellation token limits
+    /// the time.
     /// </remarks>
     /// <param name="key">The key that stores the lease. It must have no other use.</param>
     /// <param name="term">
-    /// The time after which another process can take over from one that has failed, from 1 second to 10 minutes. Choose
-    /// one that is longer than a failover of the cluster. The client renews the lease after each third of it.
+    /// The time after which another process can take over the lease of a failed holder: 1 second to 10 minutes. Choose
+    /// a term that is longer than a failover of the cluster. The client renews the lease three times per term.
     /// </param>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <returns>The lease. The caller disposes of it to release it.</returns>
@@ -377,11 +387,11 @@ public sealed class DiststoreClient : IDisposable
     ) => _leases.AcquireAsync(key, term, cancellationToken);
 
     /// <summary>
-    /// Acquires a lease like <see cref="AcquireLeaseAsync"/>, or returns null if another process has it.
+    /// Acquires a lease like <see cref="AcquireLeaseAsync"/>, or returns null if the lease has another holder.
     /// </summary>
     /// <remarks>
-    /// This does not wait. So it takes over from a process that has failed only if this client has made an earlier
-    /// attempt, at least a term ago.
+    /// This method does not wait. A takeover from a failed holder requires that this client has seen the lease
+    /// unchanged for a whole term. So a takeover needs two calls that are at least a term apart.
     /// </remarks>
     /// <exception cref="InvalidOperationException">The key has a value that is not a lease.</exception>
     /// <exception cref="DiststoreException">The lease was not acquired, or the outcome is unknown.</exception>
@@ -402,9 +412,9 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Streams the current entries and then all changes, for example to maintain a local copy.</summary>
     /// <remarks>
     /// The stream begins with <see cref="ChangeKind.Reset"/>, a put for each entry, and <see cref="ChangeKind.Ready"/>.
-    /// Changes follow. If the next ones are no longer available, the stream starts over with a reset. With
-    /// <see cref="WatchOptions.Since"/> it begins with the changes after that id, if they are still available. It
-    /// continues while the cluster does not respond, for up to
+    /// Changes follow. If the next changes are no longer available, the stream starts over with a reset. If
+    /// <see cref="WatchOptions.Since"/> is set and the changes after that resume token are still available, the stream
+    /// begins with those changes instead. While the cluster does not respond, the stream waits for up to
     /// <see cref="DiststoreClientOptions.WatchTimeout"/>.
     /// </remarks>
     /// <exception cref="DiststoreException">The watch failed.</exception>
@@ -413,12 +423,16 @@ public sealed class DiststoreClient : IDisposable
         CancellationToken cancellationToken = default
     ) => _watches.FollowAsync(options ?? new WatchOptions(), cancellationToken);
 
-    /// <summary>Returns the id of the latest change, for <see cref="WatchOptions.Since"/>.</summary>
+    /// <summary>
+    /// Returns the resume token (<see cref="Change.Id"/>) of the latest change, for <see cref="WatchOptions.Since"/>.
+    /// </summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
     public Task<string> GetPositionAsync(CancellationToken cancellationToken = default) =>
         _listings.GetPositionAsync(cancellationToken);
 
-    /// <summary>Checks whether the changes after an id are still available.</summary>
+    /// <summary>
+    /// Checks whether the changes after a resume token (<see cref="Change.Id"/>) are still available.
+    /// </summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
     public Task<bool> CanResumeAsync(string id, CancellationToken cancellationToken = default)
     {
@@ -429,7 +443,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Closes all connections. Has no effect on a session.</summary>
     public void Dispose()
     {
-        // Only the client that created the runner has instruments. A session must not close the shared connections.
+        // _instruments is null in a session. A session must not dispose of the shared runner and its connections.
         if (_instruments is not null)
         {
             _runner.Dispose();

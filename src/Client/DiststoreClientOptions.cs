@@ -1,12 +1,12 @@
 namespace Diststore.Client;
 
-/// <summary>Options of a <see cref="DiststoreClient"/>, which copies them.</summary>
+/// <summary>Options of a <see cref="DiststoreClient"/>. The client copies the options when it is created.</summary>
 public sealed class DiststoreClientOptions
 {
     /// <summary>The maximum number of <see cref="Addresses"/>.</summary>
     public const int MaxAddresses = 64;
 
-    // A call must end before the cluster forgets its idempotency key, by default after 10 minutes
+    // A call must end before the cluster forgets the call's idempotency key, by default after 10 minutes
     // (Masters:IdempotencyRetention). Otherwise a late retry could apply the write a second time.
     private static readonly TimeSpan MaxTimeout = TimeSpan.FromMinutes(5);
 
@@ -33,7 +33,8 @@ public sealed class DiststoreClientOptions
     /// The time to wait for the start of a response before the client tries another address. The default is 2 seconds.
     /// </summary>
     /// <remarks>
-    /// With several addresses it is at most half of a call's time. It doubles after each attempt that times out.
+    /// With several addresses, the first attempt gets at most half of a call's time. The time limit doubles after each
+    /// attempt that times out.
     /// </remarks>
     public TimeSpan AttemptTimeout { get; set; } = TimeSpan.FromSeconds(2);
 
@@ -47,7 +48,7 @@ public sealed class DiststoreClientOptions
     public TimeSpan MaxRetryDelay { get; set; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The time after which a watch fails if it receives nothing from any address. It can be infinite. The default is 5
+    /// A watch fails if it receives nothing from any address for this time. The time can be infinite. The default is 5
     /// minutes.
     /// </summary>
     public TimeSpan WatchTimeout { get; set; } = TimeSpan.FromMinutes(5);
@@ -69,7 +70,7 @@ public sealed class DiststoreClientOptions
     /// <summary>The maximum number of connections per address. Further requests wait. The default is 256.</summary>
     public int MaxConnectionsPerAddress { get; set; } = 256;
 
-    /// <summary>A PEM file with the CAs of the servers' certificates, or null for those of the system.</summary>
+    /// <summary>A PEM file with the CAs of the servers' certificates, or null for the CAs of the system.</summary>
     /// <remarks>The files of certificates are read once, when the client is created.</remarks>
     public string? CaFile { get; set; }
 
@@ -77,7 +78,8 @@ public sealed class DiststoreClientOptions
     public string? CertificateFile { get; set; }
 
     /// <summary>
-    /// A PEM file with the private key of <see cref="CertificateFile"/>, or null if that file has it too.
+    /// A PEM file with the private key of <see cref="CertificateFile"/>, or null if the certificate file also has the
+    /// private key.
     /// </summary>
     public string? KeyFile { get; set; }
 
@@ -85,10 +87,12 @@ public sealed class DiststoreClientOptions
     /// <remarks>Redirects and cookies stay off. A proxy is used only if set here, not from <c>http_proxy</c>.</remarks>
     public Action<SocketsHttpHandler>? ConfigureHandler { get; set; }
 
-    /// <summary>Creates a handler for tests. The client disposes it. It must not retry requests.</summary>
+    /// <summary>
+    /// Creates the HTTP handler, for tests. The client disposes the handler. The handler must not retry requests.
+    /// </summary>
     public Func<HttpMessageHandler>? CreateHandler { get; set; }
 
-    /// <summary>Called before the client retries a call. It must not block or throw.</summary>
+    /// <summary>Called before the client retries a call. The callback must not block or throw.</summary>
     public Action<RetryInfo>? OnRetry { get; set; }
 
     /// <summary>The clock.</summary>
@@ -143,7 +147,7 @@ public sealed class DiststoreClientOptions
             yield return $"{nameof(Addresses)} must have 1 to {MaxAddresses} elements, but has {Addresses.Count}.";
         }
 
-        foreach (Uri address in Addresses.Take(MaxAddresses).Where(static address => !IsAddress(address)))
+        foreach (Uri address in Addresses.Take(MaxAddresses).Where(static address => !IsValidAddress(address)))
         {
             // The message omits the address's user name and password.
             string shown = address is { IsAbsoluteUri: true }
@@ -179,7 +183,7 @@ public sealed class DiststoreClientOptions
             yield return $"{nameof(MaxConnectionsPerAddress)} must be at least 1, but is {MaxConnectionsPerAddress}.";
         }
 
-        if (Token is not null && !IsToken(Token))
+        if (Token is not null && !IsValidBearerToken(Token))
         {
             yield return $"{nameof(Token)} must consist of printable ASCII characters without spaces.";
         }
@@ -204,9 +208,10 @@ public sealed class DiststoreClientOptions
         }
     }
 
-    private static bool IsToken(string token) => token.Length > 0 && token.All(static c => c is > ' ' and <= '~');
+    private static bool IsValidBearerToken(string token) =>
+        token.Length > 0 && token.All(static c => c is > ' ' and <= '~');
 
-    private static bool IsAddress(Uri? address) =>
+    private static bool IsValidAddress(Uri? address) =>
         address is { IsAbsoluteUri: true, UserInfo: "", Query: "", Fragment: "" }
         && (address.Scheme == Uri.UriSchemeHttp || address.Scheme == Uri.UriSchemeHttps);
 

@@ -6,6 +6,6 @@ public sealed class RetryInfo
     /// <summary>The time since the start of the call.</summary>
     public required TimeSpan Elapsed { get; init; }
 
-    /// <summary>The reason why the attempt failed, for people.</summary>
+    /// <summary>The reason why the attempt failed, as text for people to read.</summary>
     public required string Reason { get; init; }
 }

@@ -10,16 +10,17 @@ using Orleans.Serialization.WireProtocol;
 namespace Diststore.Contracts;
 
 /// <summary>
-/// Serializes an entry as one block of bytes. Codecs that Orleans generates track each object, to write it only once.
-/// In a sync with thousands of entries per page, this tracking would dominate the cost.
+/// Serializes an entry as one block of bytes. Codecs that Orleans generates track each object, so that an object that
+/// occurs twice is written only once. In a sync with thousands of entries per page, this tracking would dominate the
+/// cost.
 /// <para>
 /// Format: the entry's version (epoch and sequence), flags (1: tombstone, 2: expires, 4: has a media type), UTC ticks
 /// of the expiry, media type, key, value. Numbers are little-endian. A string is written as its length, followed by its
 /// UTF-8 bytes.
 /// </para>
 /// <para>
-/// The methods are generic, so they are not compiled ahead of time. <c>AggressiveOptimization</c> skips the slow first
-/// tier of the JIT compiler, which would last for most of a sync.
+/// The methods are generic, so they are not compiled ahead of time. <c>AggressiveOptimization</c> makes the JIT
+/// compiler optimize them at once. Otherwise they would run unoptimized for most of a sync.
 /// </para>
 /// </summary>
 [RegisterSerializer]
@@ -85,8 +86,8 @@ public sealed class EntryCodec : IFieldCodec<Entry>
         return (byte)(tombstone | expires | contentType);
     }
 
-    // Replaces Orleans' method for strings, which has a bug. It throws if a string has 512 bytes or more, and its first
-    // character does not fit into the rest of the buffer's segment.
+    // Replaces Orleans' method for writing strings. That method has a bug: it throws if a string has 512 bytes or more,
+    // and the string's first character does not fit into the rest of the buffer's segment.
     private static void WriteText<TBufferWriter>(ref Writer<TBufferWriter> writer, string text, int byteCount)
         where TBufferWriter : IBufferWriter<byte>
     {

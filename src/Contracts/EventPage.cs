@@ -2,10 +2,10 @@ using Diststore.Core.Model;
 
 namespace Diststore.Contracts;
 
-/// <summary>Events that a node has stored since it was last asked.</summary>
+/// <summary>The events that a node has stored since the caller's previous page.</summary>
 /// <param name="Log">The id of the node's event log. It changes when the process restarts.</param>
 /// <param name="Through">
-/// The revision of the event log: a counter that rises as the node stores events. Pass it as <c>after</c> to
+/// The revision of the event log: a counter that rises as the node stores events. Pass this number as <c>after</c> to
 /// <see cref="IPeerGrain.ReadEventsAsync"/> to get the next page.
 /// </param>
 /// <param name="Events">The events, in any order.</param>

@@ -15,9 +15,9 @@ namespace Diststore.Contracts;
 public interface INodeGrain : IGrainWithStringKey, INamedNode
 {
     /// <summary>
-    /// Reads replicated keys that this node can serve without calling others. A result is null if the node cannot serve
-    /// the key, or if the response would exceed <see cref="BatchLimits.MaxResponseBytes"/>; the first key is exempt
-    /// from this limit. Found entries have an <see cref="Origin"/>, so that a gateway can cache them.
+    /// Reads replicated keys that this node can serve without calling others. A key's result is null if the node cannot
+    /// serve the key. It is also null if it would make the response exceed <see cref="BatchLimits.MaxResponseBytes"/>,
+    /// unless it is the first result. Found entries have an <see cref="Origin"/>, so that a gateway can cache them.
     /// </summary>
     [Alias("TryGetMany")]
     Task<ReadResult?[]> TryGetManyAsync(string[] keys);
@@ -46,7 +46,8 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     Task<ReadResult[]> GetManyAsync(MultiGetRequest query);
 
     /// <summary>
-    /// Reads keys in one snapshot of the primary. Returns the first entries, and the node that has the rest.
+    /// Reads keys in one snapshot of the primary. Returns the first entries, and the name of the node that holds the
+    /// remaining entries.
     /// </summary>
     [Alias("BeginSnapshot")]
     Task<SnapshotReply> BeginSnapshotAsync(MultiGetRequest query);
@@ -83,14 +84,18 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     [Alias("GetHotKeys")]
     Task<HotKeys> GetHotKeysAsync();
 
-    /// <summary>Reports the statistics of a gateway. The node includes them in its own replies for a while.</summary>
+    /// <summary>
+    /// Reports the statistics of a gateway. For a while, the node includes these statistics in the replies of
+    /// <see cref="IStatsGrain.ReadStatsAsync"/>.
+    /// </summary>
     /// <param name="gateway">Identifies the process of the gateway.</param>
-    /// <param name="report">Its statistics, including the keys with the most reads.</param>
+    /// <param name="report">The gateway's statistics, including the keys with the most reads.</param>
     [Alias("ReportActivity")]
     Task ReportStatsAsync(Guid gateway, ProcessStats report);
 
     /// <summary>
-    /// Starts the maintenance of a master: if it stops within <paramref name="time"/>, it gets a restart reservation.
+    /// Starts the maintenance of a master. If the master stops within <paramref name="time"/>, it gets a restart
+    /// reservation.
     /// </summary>
     [Alias("Maintain"), OperatorCall]
     Task<RoleResult> MaintainAsync(string node, TimeSpan time);
@@ -108,8 +113,8 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     Task ReportAsync(OperatorRequest request);
 
     /// <summary>
-    /// Returns the cluster's nodes once <see cref="MemberList.Version"/> is higher than <paramref name="known"/>, or
-    /// after <paramref name="timeout"/>, at most <see cref="MaxMembersWait"/>.
+    /// Returns the cluster's nodes as soon as <see cref="MemberList.Version"/> is higher than <paramref name="known"/>,
+    /// or else after <paramref name="timeout"/>. The timeout is limited to <see cref="MaxMembersWait"/>.
     /// </summary>
     [Alias("WaitForMembers")]
     Task<MemberList> WaitForMembersAsync(long known, TimeSpan timeout);
@@ -122,13 +127,13 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
 [Alias("diststore.IPeerGrain")]
 public interface IPeerGrain : IGrainWithStringKey, IPeer
 {
-    /// <summary>Adds new events of the caller to those that this node knows.</summary>
+    /// <summary>Adds the caller's new events to this node's event log.</summary>
     [Alias("AddEvents"), ResponseTimeout(CallTimeouts.Limit)]
     Task AddEventsAsync(ClusterEvent[] events);
 
     /// <summary>
     /// Returns the events after a revision of this node's event log. If <paramref name="log"/> is not the id of that
-    /// event log, the node has restarted since the caller's last page, and returns all events.
+    /// event log, the node has restarted since the caller's last page. The result then has all events.
     /// </summary>
     [Alias("ReadEvents"), ResponseTimeout(CallTimeouts.Limit)]
     Task<EventPage> ReadEventsAsync(Guid log, long after);

@@ -5,8 +5,8 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Contracts;
 
 /// <summary>
-/// Provides the statistics of a node to other nodes. It is the same grain as <see cref="INodeGrain"/>. Gateways may not
-/// call it.
+/// Provides the statistics of a node to other nodes. The grain that implements <see cref="INodeGrain"/> implements this
+/// interface too. Gateways may not call this interface.
 /// </summary>
 [Alias("diststore.IActivityGrain")]
 public interface IStatsGrain : IGrainWithStringKey
@@ -16,7 +16,7 @@ public interface IStatsGrain : IGrainWithStringKey
     Task<NodeStats> ReadStatsAsync(bool withKeys);
 
     /// <summary>
-    /// Returns for each of at most <see cref="ProcessStats.MaxKeys"/> keys whether this node holds it.
+    /// Returns, for each key, whether this node holds the key. Takes at most <see cref="ProcessStats.MaxKeys"/> keys.
     /// </summary>
     [Alias("Holds"), ResponseTimeout(CallTimeouts.Limit)]
     Task<bool[]> HoldsAsync(string[] keys);
@@ -26,8 +26,8 @@ public interface IStatsGrain : IGrainWithStringKey
 /// <param name="Stats">The requests of this node's own clients.</param>
 /// <param name="Gateways">The reports of gateways.</param>
 /// <param name="Role">This node's role.</param>
-/// <param name="Keys">The number of keys that it holds.</param>
-/// <param name="Sync">The progress of its sync, if it is a learner.</param>
+/// <param name="Keys">The number of keys that the node holds.</param>
+/// <param name="Sync">The progress of the node's sync, if the node is a learner.</param>
 /// <param name="Disk">The state of its disk.</param>
 [GenerateSerializer, Immutable, Alias("diststore.nodeactivity")]
 public sealed record NodeStats(

@@ -1,8 +1,8 @@
 namespace Diststore.Contracts;
 
 /// <summary>
-/// Carries the bearer token with which an operator has called a gateway. The gateway sends it with its calls to nodes,
-/// and the nodes check it again.
+/// Carries the bearer token with which an operator has called a gateway. The gateway sends the bearer token with its
+/// calls to nodes, and the nodes check the token again.
 /// </summary>
 public static class OperatorToken
 {
@@ -21,8 +21,8 @@ public static class OperatorToken
     }
 
     /// <summary>
-    /// Returns the <c>Authorization</c> header that came with a grain call, and removes it from Orleans' request
-    /// context. Otherwise everything that the call starts would pass it on, background work included.
+    /// Returns the <c>Authorization</c> header that came with a grain call, and removes the header from Orleans'
+    /// request context. Otherwise everything that the call starts would pass the header on, background work included.
     /// </summary>
     public static string? Take()
     {

@@ -11,9 +11,9 @@ using Orleans.Messaging;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// Runs the Orleans client in its own host, so that the gateway can answer 503 before a silo is up. Once connected, it
-/// keeps the list of live nodes and the local cache up to date, and reports the gateway's stats. In the names of
-/// Orleans' types, "gateway" means the port of a silo for clients, and not this process.
+/// Runs the Orleans client in its own host, so that the gateway can answer 503 before a silo is up. Once connected,
+/// this service keeps the list of live nodes and the local cache up to date, and reports the gateway's stats. In the
+/// names of Orleans' types, "gateway" means the port of a silo for clients, and not this process.
 /// </summary>
 internal sealed partial class ClusterConnection(
     GatewaySettings settings,
@@ -43,7 +43,8 @@ internal sealed partial class ClusterConnection(
     {
         try
         {
-            // If the HTTP port is in use, that error must be the only message. So wait until the gateway listens.
+            // Wait until the gateway listens. If the HTTP port is in use, the operator then sees only that error, and
+            // no messages about connecting.
             var listening = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             using CancellationTokenRegistration started = lifetime.ApplicationStarted.Register(listening.SetResult);
             await listening.Task.WaitAsync(stoppingToken);
@@ -116,7 +117,7 @@ internal sealed partial class ClusterConnection(
         {
             messaging.ResponseTimeout = NodePool.CallTimeout;
 
-            // A cancelled write may have been done anyway, and only the node's reply shows that.
+            // A cancelled call still waits for the node's reply, because the node may have done the write anyway.
             messaging.WaitForCancellationAcknowledgement = true;
         });
         if (settings.Identity is { } identity)

@@ -15,8 +15,8 @@ namespace Diststore.Gateway;
 
 /// <summary>
 /// Forwards a gateway's requests to the live nodes, round-robin. A failed read is retried at another node. A write is
-/// retried only if nothing was sent, because its outcome is unknown otherwise. A node whose call fails is
-/// <em>ejected</em>: <see cref="NodePool"/> avoids it for a while.
+/// retried only if nothing was sent, because a write that was sent may have been done. A node whose call fails is
+/// <em>ejected</em>: <see cref="NodePool"/> avoids that node for a while.
 /// </summary>
 internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessageBus, IClusterStats, IClusterEvents
 {
@@ -24,13 +24,13 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     // then a read of that key alone. Each call can take NodePool.ReadTimeout.
     private const int MaxReadAttempts = 3;
 
-    // The longest time that a node may hold a poll for changes or invalidations before it replies. It is well below
-    // NodePool.ReadTimeout, because the node would otherwise count as failed.
+    // The longest time that a node may hold a poll for changes or invalidations before it replies. This time must be
+    // well below NodePool.ReadTimeout, because the node would otherwise count as failed.
     private static readonly TimeSpan MaxLongPollWait = NodePool.ReadTimeout / 2;
 
     /// <summary>
-    /// The limit of concurrent reads that are not batched. It bounds memory, because each can return a value of any
-    /// size.
+    /// The limit of concurrent reads that are not batched. The limit bounds memory, because each such read can return a
+    /// value of any size.
     /// </summary>
     internal const int MaxSingleReads = 128;
 
@@ -55,8 +55,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     private readonly RequestBatcher<string, ReadResult?> _batchedReads;
     private readonly ConcurrencyLimiter _readLimiter;
 
-    // Reads of local-only entries have their own limiter. They may go to a named node, with a longer timeout, and would
-    // then keep other reads waiting.
+    // Reads of local-only entries have their own limiter. Such a read may go to a named node with the longer
+    // NodePool.CallTimeout, and would then keep other reads waiting.
     private readonly ConcurrencyLimiter _localReadLimiter;
     private readonly WriteForwardingLimiter _writeLimiter;
     private readonly LocalCache? _copies; // null if the gateway keeps no copies
@@ -107,7 +107,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     /// <inheritdoc/>
     public bool HasLostPrimary => Availability.HasLostPrimary;
 
-    // The details of failed results. If the gateway is not ready, its reason replaces each of them.
+    // Three texts for the Detail of a failed result. While the gateway is not ready, each is the NotReadyReason.
     private string NoNodeAnswersReason => _nodes.NotReadyReason ?? "no node answers";
 
     private string NoNodeReachedReason => _nodes.NotReadyReason ?? "no node could be reached";
@@ -132,9 +132,10 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             {
                 try
                 {
-                    // A batched read finds only the entries that the node has itself. For a miss it returns null, and
-                    // the read of this key alone follows below. If the batcher's queue is full, it returns
-                    // TooManyReads. That is the final result, because another read would only add to the load.
+                    // A batched read finds only the entries that the node has itself. For any other key, SendAsync
+                    // returns null, and ReadFromNodeAsync below reads that key alone. If the queue of _batchedReads is
+                    // full, SendAsync returns TooManyReads. TooManyReads is final, because another read would only add
+                    // to the load.
                     ReadResult? batched = await _batchedReads.SendAsync(key);
                     if (batched is not null)
                     {
@@ -174,7 +175,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         };
     }
 
-    // Sends the keys that _batchedReads has collected to one node.
+    // Reads one batch of keys for _batchedReads, with one call to one node.
     private async Task<ReadResult?[]> ReadBatchAsync(string[] keys)
     {
         if (_nodes.Next() is not { } node)
@@ -222,8 +223,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         return _cachedReads.GetManyAsync(query);
     }
 
-    // Returns the results of the first keys, at least one. Tries another node if a node does not reply, or if even the
-    // first key is unavailable there.
+    // Returns results in the order of the keys. The results may cover only the first few keys, but always cover at
+    // least one. Tries another node if a node does not reply, or reports even the first key as unavailable.
     private Task<ReadResult[]> ReadManyFromClusterAsync(MultiGetRequest query)
     {
         return _readLimiter.RunAsync(ReadAsync, static () => [TooManyReads]);
@@ -244,7 +245,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     // A strong read of several keys takes all entries from one snapshot of the primary's store. Any node can ask the
-    // primary for that snapshot. If the reply lacks some entries, the gateway reads those from the primary itself.
+    // primary for that snapshot. If the reply lacks some entries, the gateway calls the primary directly for the
+    // remaining entries.
     private Task<MultiGetResult> ReadSnapshotAsync(MultiGetRequest query)
     {
         return _readLimiter.RunAsync(ReadAsync, static () => MultiGetResult.Failed(TooManyReads));
@@ -311,8 +313,9 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         CancellationToken cancellationToken = default
     )
     {
-        // Prefer the node that answered this client before. Each node numbers the invalidation datagrams that it has
-        // relayed, and LastInvalidation is such a number. Another node could not tell from it what the client has seen.
+        // Prefer the node that answered this client before. request.LastInvalidation is a number from that node's own
+        // count of invalidation datagrams. To another node, that number would not show which invalidations the client
+        // has seen.
         long now = _time.GetTimestamp();
         ClusterNode? node = _nodes.All.FirstOrDefault(known =>
             known.InvalidationSource == request.LastInvalidation.IncarnationId
@@ -379,8 +382,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         _copies?.OnWritten(transaction, result, _time.GetElapsedTime(sentAt));
 
         // The write may have failed because the node is cut off from the primary. MembershipWatcher polls only a few
-        // nodes, and may not notice that. So the node is ejected until it passes the watcher's probe. A write that its
-        // client has abandoned says nothing about the node.
+        // nodes, and may not notice the cut. So the node is ejected until it passes a probe of MembershipWatcher. The
+        // exception is a write that the client has abandoned, because such a failure is not the node's fault.
         bool hasFailed = result.Outcome is WriteOutcome.Unavailable or WriteOutcome.Unknown;
         if (hasFailed && result.Detail != RefusalText.Abandoned)
         {
@@ -393,7 +396,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         return result;
     }
 
-    // Orleans throws if it cancels a call before the node has begun it. The node must not be ejected for that.
+    // Orleans throws if a call is cancelled before the node has begun the call. This method turns that exception into a
+    // result, because WriteToAnyNodeAsync would eject the node for an exception.
     private static async Task<WriteResult> SendWriteAsync(
         INodeGrain grain,
         Transaction transaction,
@@ -675,14 +679,14 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         }
         catch (OperatorRefusedException exception)
         {
-            // The operator's request was done already. Only its report is lost, because the node refuses the
-            // operator's access token.
+            // The node refuses the operator's access token. The operator's request has already been carried out, so
+            // only the report about that request is lost.
             LogCallFailed(node: null, exception.Message);
         }
     }
 
-    // Sends a call that may be repeated. Tries further nodes until isFinal accepts a reply; without isFinal, any reply
-    // is accepted. Returns the last reply, or null if no node has replied.
+    // Sends a call that is safe to repeat. Tries further nodes until isFinal accepts a reply; without isFinal, any
+    // reply is accepted. Returns the last reply, or null if no node has replied.
     private async ValueTask<TResult?> ReadFromAnyNodeAsync<TResult>(
         Func<INodeGrain, Task<TResult>> call,
         Func<TResult, bool>? isFinal = null
@@ -722,13 +726,13 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             new(outcome, Version: default, node, detail);
     }
 
-    // Tries another node only if the node is gone, because then nothing was sent.
+    // Tries another node only after a NodeNotFoundException, which means that nothing was sent.
     private async ValueTask<TResult> WriteToAnyNodeAsync<TResult>(
         Func<INodeGrain, Task<TResult>> write,
         WriteFailureFactory<TResult> createFailure
     )
     {
-        // One attempt for each known node, and one more, because the list can change meanwhile.
+        // One attempt for each known node, and one more, because _nodes.All can change meanwhile.
         for (int attempt = 0; attempt <= _nodes.All.Count; attempt++)
         {
             if (_nodes.Next() is not { } node)
@@ -754,11 +758,11 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         return createFailure(WriteOutcome.Unavailable, node: "", NoNodeReachedReason);
     }
 
-    // Tries another node only if the node is gone, because then nothing was sent. Throws OperatorRefusedException if a
-    // node refuses the operator's access token.
+    // Tries another node only after a NodeNotFoundException, which means that nothing was sent. Throws
+    // OperatorRefusedException if a node refuses the operator's access token.
     private async ValueTask<RoleResult> SendOperatorCallAsync(Func<INodeGrain, Task<RoleResult>> call)
     {
-        // One attempt for each known node, and one more, because the list can change meanwhile.
+        // One attempt for each known node, and one more, because _nodes.All can change meanwhile.
         for (int attempt = 0; attempt <= _nodes.All.Count; attempt++)
         {
             if (_nodes.Next() is not { } node)
@@ -806,7 +810,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         }
         catch (NodeNotFoundException)
         {
-            // If this incarnation of the node has ended, another one may have started. So the caller should try again.
+            // If this incarnation of the node has ended, a new incarnation may have started. NotSent then tells the
+            // client to try again.
             bool hasEnded = node.Ended.IsCancellationRequested;
             return new CallResult<TResult>(hasEnded ? CallOutcome.NotSent : CallOutcome.NoSuchNode);
         }
@@ -817,8 +822,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         }
     }
 
-    // Returns the reply. Throws at the timeout, or when the node or a silo that may route the call dies.
-    // NodeNotFoundException means that nothing was sent.
+    // Returns the reply. Throws at the timeout, and when the node dies. Also throws when a silo dies through which
+    // Orleans may have routed the call. NodeNotFoundException means that nothing was sent.
     private Task<TResult> CallAsync<TResult>(ClusterNode node, Func<INodeGrain, Task<TResult>> call, TimeSpan timeout)
     {
         CancellationToken ended = node.Ended;

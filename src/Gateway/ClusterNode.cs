@@ -18,8 +18,8 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
 {
     /// <summary>
     /// The calls that start between two losses of a connection to a silo are one <em>generation</em>, and share one
-    /// cancellation token. This is the limit of earlier generations that can still be cancelled. Older calls end at
-    /// their timeout.
+    /// cancellation token. This constant limits how many earlier generations <see cref="EndEarlierCalls"/> can still
+    /// cancel. The calls of even older generations end only at their timeout.
     /// </summary>
     public const int MaxConnectionGenerations = 8;
 
@@ -39,7 +39,9 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
 
     public INodeGrain Grain { get; } = grain;
 
-    /// <summary>True if the node is stopping. It completes the requests in flight and refuses new ones.</summary>
+    /// <summary>
+    /// True if the node is stopping. Such a node completes the requests in flight and refuses new ones.
+    /// </summary>
     public bool IsLeaving
     {
         get => _isLeaving;
@@ -56,8 +58,9 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
     }
 
     /// <summary>
-    /// The incarnation id in the <see cref="InvalidationNumber"/> of the node's last reply to a client's poll for
-    /// invalidations; null before that. The gateway uses it to send that client's next poll to the same node.
+    /// The incarnation id with which this node numbers its invalidations (see <see cref="InvalidationNumber"/>); null
+    /// until the node has answered a client's poll. A client's next poll carries this id, so
+    /// <see cref="ClusterDiststore.GetInvalidationsAsync"/> can send that poll to the same node.
     /// </summary>
     public Guid? InvalidationSource
     {
@@ -69,11 +72,11 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
     public long EjectedUntil => Volatile.Read(ref _ejectedUntil);
 
     /// <summary>
-    /// The cancellation token for a call that starts now. It is cancelled when a reply is no longer possible.
+    /// The cancellation token for a call that starts now. The token is cancelled when a reply is no longer possible.
     /// </summary>
     public CancellationToken Ended => Volatile.Read(ref _currentGeneration).Token;
 
-    /// <summary>Ejects the node until the timestamp. A longer ejection stays as it is.</summary>
+    /// <summary>Ejects the node until the timestamp, unless the node is already ejected for longer.</summary>
     public void EjectUntil(long timestamp)
     {
         while (true)
@@ -118,8 +121,8 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
     }
 
     /// <summary>
-    /// Ends the calls that started before the last lost connection. Call it when a silo has died, because they may have
-    /// been routed through it.
+    /// Ends the calls that started before the last lost connection. Call this method when a silo has died, because
+    /// those calls may have been routed through the dead silo.
     /// </summary>
     public void EndEarlierCalls()
     {

@@ -15,8 +15,8 @@ internal sealed record GatewayEndpoint(string Host, int Port)
     public const int DefaultPort = 30000;
 
     /// <summary>
-    /// Parses <c>host</c> or <c>host:port</c>. IPv6 addresses need brackets and a port. Returns null if the text is
-    /// invalid.
+    /// Parses <c>host</c> or <c>host:port</c>. An IPv6 address must be written as <c>[address]:port</c>. Returns null
+    /// if the text is invalid.
     /// </summary>
     public static GatewayEndpoint? TryParse(string text)
     {

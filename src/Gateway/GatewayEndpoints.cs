@@ -5,9 +5,9 @@ using Orleans.Messaging;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// Resolves the host names of the nodes that the gateway connects to. Orleans calls these addresses "gateways", and
-/// reads them before it connects and then once per period. The result has all addresses of a name, IPv4 first.
-/// Thread-safe.
+/// Resolves the host names of the nodes that the gateway connects to. In Orleans' terms, the addresses of these nodes
+/// are "gateways". Orleans calls <see cref="GetGateways"/> before connecting, and then once per
+/// <paramref name="period"/>. The result has all addresses of a name, IPv4 first. Thread-safe.
 /// </summary>
 /// <param name="endpoints">The names or addresses.</param>
 /// <param name="lookUp">Resolves a name.</param>
@@ -26,7 +26,7 @@ internal sealed class GatewayEndpoints(
     /// <summary>The limit of addresses per name. Further ones are ignored.</summary>
     public const int MaxAddresses = 16;
 
-    /// <summary>The timeout for resolving a name. Afterwards its previous addresses are used.</summary>
+    /// <summary>The timeout for resolving a name. After a timeout, the name keeps its previous addresses.</summary>
     public static readonly TimeSpan LookUpTimeout = TimeSpan.FromSeconds(2);
 
     // For endpoints[i], _addresses[i] has the addresses that were last resolved, and _problems[i] the error of the last
@@ -40,7 +40,10 @@ internal sealed class GatewayEndpoints(
     /// <inheritdoc/>
     public bool IsUpdatable => true;
 
-    /// <summary>Parses <c>host,host:port</c>. Returns null if it is invalid or too long.</summary>
+    /// <summary>
+    /// Parses a list such as <c>host,host:port</c>. Returns null if an item is invalid, or if there are more than
+    /// <see cref="MaxNames"/> items.
+    /// </summary>
     public static IReadOnlyList<GatewayEndpoint>? TryParse(string text)
     {
         string[] texts = text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);

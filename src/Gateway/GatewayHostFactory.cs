@@ -13,7 +13,9 @@ namespace Diststore.Gateway;
 /// <summary>Builds the host of a gateway: its HTTP API, its Redis ports and its connection to the cluster.</summary>
 internal static class GatewayHostFactory
 {
-    /// <summary>Builds the host. It connects to the cluster after its start, and returns 503 until then.</summary>
+    /// <summary>
+    /// Builds the host. The started host connects to the cluster, and answers 503 until it is connected.
+    /// </summary>
     public static WebApplication Build(GatewaySettings settings, IConfiguration configuration, ConsoleLog log)
     {
         var options = new WebApplicationOptions { ApplicationName = "Diststore.Gateway" };
@@ -62,8 +64,8 @@ internal static class GatewayHostFactory
     private static ClusterDiststore GetCluster(IServiceProvider services) =>
         services.GetRequiredService<ClusterDiststore>();
 
-    // The nodes check the operator's access token of an administrative request again. So the gateway sends it with the
-    // grain calls that it makes for the request.
+    // For an administrative request, the node also checks the operator's access token. So the gateway attaches that
+    // token to the grain calls of the request.
     private static Task ForwardOperatorToken(HttpContext context, RequestDelegate next)
     {
         HttpRequest request = context.Request;
@@ -74,7 +76,7 @@ internal static class GatewayHostFactory
     }
 
     // OperatorToken.Attach stores the access token in an async-local value. This method has to be async: such a value
-    // is reset when an async method returns, so later requests do not inherit the token.
+    // is reset when an async method returns, so later requests do not inherit the access token.
     private static async Task ServeWithTokenAsync(HttpContext context, RequestDelegate next)
     {
         OperatorToken.Attach(context.Request.Headers.Authorization);

@@ -3,8 +3,8 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// The source of invalidations for the gateway's local cache. Polls the same node until that fails, and then another
-/// one. Not thread-safe.
+/// The source of invalidations for the gateway's local cache. Polls the same node until a poll fails, and then chooses
+/// another node. Not thread-safe.
 /// </summary>
 internal sealed partial class InvalidationUpstream(
     NodePool nodes,
@@ -15,7 +15,7 @@ internal sealed partial class InvalidationUpstream(
     private ClusterNode? _polledNode;
     private string? _lastLoggedNode;
 
-    /// <summary>Polls the node. Returns null if that failed; the next call uses another node.</summary>
+    /// <summary>Polls the chosen node. Returns null if the poll failed; the next call uses another node.</summary>
     public async Task<GatewayInvalidationReply?> PollAsync(GatewayInvalidationRequest request, TimeSpan timeout)
     {
         if (_polledNode is null || !IsUsable(_polledNode))

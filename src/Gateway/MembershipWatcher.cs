@@ -4,24 +4,24 @@ namespace Diststore.Gateway;
 
 /// <summary>
 /// Keeps the list of live nodes up to date by long polling. So the gateway learns of a node's death one round trip
-/// after the cluster has declared it. It polls several nodes at the same time, because one of them may be the dead one.
-/// It also <em>probes</em> the nodes that <see cref="NodePool"/> has ejected: it polls them without a wait, to see
-/// whether they are usable again.
+/// after the cluster has declared the node dead. The watcher polls several nodes at the same time, because a polled
+/// node may itself die. The watcher also <em>probes</em> each node that <see cref="NodePool"/> has ejected. A probe is
+/// a poll that the node answers at once, and shows whether the node is usable again.
 /// </summary>
 /// <param name="nodes">The nodes to poll, and to update.</param>
-/// <param name="endpoints">Describes the endpoints of the cluster, for log messages.</param>
+/// <param name="describeEndpoints">Describes the endpoints of the cluster, for log messages.</param>
 /// <param name="time">The clock.</param>
 /// <param name="logger">The logger.</param>
 internal sealed partial class MembershipWatcher(
     NodePool nodes,
-    Func<string> endpoints,
+    Func<string> describeEndpoints,
     TimeProvider time,
     ILogger<MembershipWatcher> logger
 )
 {
     /// <summary>
-    /// The number of nodes that are polled at the same time. If all but one of them die together, the last one still
-    /// reports it.
+    /// The number of nodes that are polled at the same time. As long as one polled node survives, the gateway learns of
+    /// the others' deaths.
     /// </summary>
     public const int MaxPolls = 3;
 
@@ -38,7 +38,7 @@ internal sealed partial class MembershipWatcher(
     private static readonly TimeSpan LoopPause = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan SilenceBeforeAskingRegistry = TimeSpan.FromSeconds(1);
 
-    private readonly HashSet<ClusterNode> _polledNodes = []; // guarded by itself
+    private readonly HashSet<ClusterNode> _polledNodes = []; // also serves as the lock
 
     /// <summary>Polls until <paramref name="stopping"/> is cancelled.</summary>
     /// <exception cref="OperationCanceledException">The gateway is stopping.</exception>
@@ -50,8 +50,8 @@ internal sealed partial class MembershipWatcher(
         ]);
 
     // Orleans routes all calls for a node through one silo. If the network between that silo and the node is cut, the
-    // node stays a member but never replies. Without probes, requests of clients would try it whenever its ejection
-    // ends, and time out.
+    // node stays a member but never replies. Without probes, clients' requests would go to that node whenever its
+    // ejection ends, and would time out.
     private async Task ProbeEjectedAsync(CancellationToken stopping)
     {
         while (true)
@@ -71,8 +71,8 @@ internal sealed partial class MembershipWatcher(
         node.AwaitsProbe = !isUsable;
     }
 
-    // The registry provides the first nodes, and new ones if no known node replies. This loop also logs when the
-    // gateway loses the cluster and finds it again.
+    // Asks the registry for the member list at the start, and whenever no known node replies. This loop also logs when
+    // the gateway loses the cluster and finds it again.
     private async Task PollRegistryAsync(IMembersGrain registry, CancellationToken stopping)
     {
         string? previousProblem = nodes.NotReadyReason;
@@ -81,7 +81,7 @@ internal sealed partial class MembershipWatcher(
             string? problem = nodes.NotReadyReason;
             if (problem is not null && previousProblem is null)
             {
-                LogLost(problem, endpoints());
+                LogLost(problem, describeEndpoints());
             }
             else if (problem is null && previousProblem is not null)
             {
@@ -119,7 +119,8 @@ internal sealed partial class MembershipWatcher(
         }
     }
 
-    // Returns the previous node while it is usable. Otherwise returns the best node that no other loop polls.
+    // Returns `previous` if that node is still usable. Otherwise returns the best node that no other loop of
+    // PollNodesAsync is polling.
     private ClusterNode? ChooseNode(ClusterNode? previous)
     {
         long now = time.GetTimestamp();
@@ -136,7 +137,8 @@ internal sealed partial class MembershipWatcher(
                 _polledNodes.Remove(previous);
             }
 
-            // Nodes that are leaving come last. Before them come ejected nodes, by the end of their ejection.
+            // The order of preference: usable nodes, then ejected nodes (the earliest end of the ejection first), then
+            // nodes that are leaving.
             IEnumerable<ClusterNode> candidates = nodes.All.Where(node => !_polledNodes.Contains(node));
             ClusterNode? next = candidates
                 .OrderBy(static node => node.IsLeaving)
@@ -154,8 +156,8 @@ internal sealed partial class MembershipWatcher(
     private Task<bool> PollNodeAsync(ClusterNode node, TimeSpan wait, CancellationToken stopping) =>
         UpdateAndCheckSourceAsync(node.Name, () => node.Grain.WaitForMembersAsync(nodes.Version, wait), stopping);
 
-    // Reads a member list from a node or the registry, and updates the pool with it. Returns false if that source did
-    // not reply, or if it is cut off from the primary.
+    // Reads a member list from a node or the registry, and passes the list to NodePool.Update. Returns false if the
+    // source did not reply, or if the source is cut off from the primary.
     private async Task<bool> UpdateAndCheckSourceAsync(
         string sourceName,
         Func<Task<MemberList>> read,

@@ -4,35 +4,37 @@ using Diststore.Core.Model.Health;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// The live nodes of the cluster, used round-robin. A node that fails is <em>ejected</em>: for a while it gets requests
-/// only if no other node is usable. If no node replies, the pool keeps its last list of nodes, because trying a dead
-/// node is better than trying none. If a node dies, the pool ends the calls to it. Thread-safe.
+/// The live nodes of the cluster, used round-robin. A node that fails is <em>ejected</em>: for a while that node gets
+/// requests only if no other node is usable. If no node replies, the pool keeps its last list of nodes, because trying
+/// a dead node is better than trying none. If a node dies, the pool ends the calls to that node. Thread-safe.
 /// </summary>
 internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logger)
 {
     /// <summary>The time for which a node is ejected if it did not reply.</summary>
     public static readonly TimeSpan EjectionTime = TimeSpan.FromSeconds(1);
 
-    /// <summary>The time for which a stopped node is ejected. By then it has left the membership.</summary>
+    /// <summary>
+    /// The time for which a stopped node is ejected. This is long enough for the node to leave the membership.
+    /// </summary>
     public static readonly TimeSpan StoppedNodeEjectionTime = TimeSpan.FromSeconds(5);
 
     /// <summary>The timeout of a read, after which another node is tried.</summary>
     public static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(1.5);
 
-    /// <summary>The timeout of every call.</summary>
+    /// <summary>The timeout of writes and of calls to a named node. Orleans ends every call after this time.</summary>
     public static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// The time after an update in which member lists with a lower membership version are ignored as late replies.
-    /// After this time such a list is accepted, because it means that the entire cluster has restarted and counts its
-    /// versions anew.
+    /// For this long after an update, the pool ignores a member list with a lower membership version, as a late reply.
+    /// Later, the pool accepts a lower version, because the entire cluster must then have restarted and counts versions
+    /// anew.
     /// </summary>
     public static readonly TimeSpan LateReplyWindow = TimeSpan.FromSeconds(3);
 
     private static readonly TimeSpan SilenceBeforeNotReady = TimeSpan.FromSeconds(3);
 
-    // After a node has reported that it reaches the primary, the pool assumes for this time that some node does. The
-    // nodes that MembershipWatcher polls reply more often, so the assumption holds as long as one of them reports it.
+    // How long a node's report "I reach the primary" stays valid. This is longer than MembershipWatcher.LongPollWait,
+    // so a polled node that reaches the primary renews its report in time.
     private static readonly TimeSpan PrimaryReportLifetime = TimeSpan.FromSeconds(1.5);
 
     private readonly Lock _updateLock = new();
@@ -48,7 +50,7 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     /// <summary>All live nodes, ordered by name.</summary>
     public IReadOnlyList<ClusterNode> All => _nodes;
 
-    /// <summary>The membership version of the list.</summary>
+    /// <summary>The membership version of the last accepted member list.</summary>
     public long Version => Volatile.Read(ref _membershipVersion);
 
     /// <summary>The time since the last update.</summary>
@@ -82,8 +84,8 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     public void Connect(Func<string, INodeGrain> getGrain) => _getGrain = getGrain;
 
     /// <summary>
-    /// Returns the next node that is neither ejected nor leaving, or any node if all are. Returns null if none is
-    /// known.
+    /// Returns the next node that is neither ejected nor leaving, or any node if there is no such node. Returns null if
+    /// the pool is empty.
     /// </summary>
     public ClusterNode? Next()
     {
@@ -108,7 +110,8 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     }
 
     /// <summary>
-    /// Returns the node with this name, even if the list does not have it. Returns null until the gateway is connected.
+    /// Returns the node with this name, even if <see cref="All"/> does not include that node. Returns null until the
+    /// gateway is connected.
     /// </summary>
     public ClusterNode? Named(string name)
     {
@@ -131,9 +134,9 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
 
     /// <summary>
     /// Handles the loss of a connection to some silo. Earlier calls may have been routed through that silo. Usually
-    /// they end later, when <see cref="Update"/> finds that a node has died. But a stalled silo can be declared dead
-    /// before it loses its connection. So if a node has died within the last <see cref="CallTimeout"/>, these calls end
-    /// now.
+    /// those calls end later, when <see cref="Update"/> finds that a node has died. But a stalled silo can be declared
+    /// dead before the connection is lost. So if a node has died within the last <see cref="CallTimeout"/>, this method
+    /// ends the earlier calls at once.
     /// </summary>
     public void OnConnectionLost()
     {
@@ -147,9 +150,9 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     }
 
     /// <summary>
-    /// Updates the pool with a member list from a node or from the registry. The result says whether the sender is
-    /// usable, and not whether the list was taken. It is false only if the sender has lost the primary while another
-    /// node reaches it. Requests should avoid such a node, because they would only wait there.
+    /// Updates the pool with a member list from a node or from the registry. Returns true if the sender is usable for
+    /// requests, even if the pool ignores the list. Returns false only if the sender has lost the primary while another
+    /// node reaches the primary. A request to such a sender would only wait.
     /// </summary>
     public bool Update(MemberList list)
     {
@@ -218,14 +221,14 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
         ClusterNode[] gone = [.. before.Except(after)];
         Array.ForEach(gone, static node => node.EndAllCalls());
 
-        // A node that died may have been routing calls to other nodes, and those calls get no reply. A node that stops
-        // in order loses no calls.
+        // A node that died may have been routing calls to other nodes, and those calls get no reply. An orderly stop
+        // loses no calls.
         bool hasAnyDied = gone.Any(static node => !node.IsLeaving);
         if (hasAnyDied)
         {
-            // OnConnectionLost may run concurrently: it begins a new generation of calls, and then reads _lastDeathAt.
-            // The time is set before the calls are ended here, so at least one of the two methods ends the old
-            // generation.
+            // OnConnectionLost may run concurrently: it begins a new generation of calls in each ClusterNode, and then
+            // reads _lastDeathAt. This method sets _lastDeathAt first, and then ends the earlier generations. So at
+            // least one of the two methods ends the calls from before the lost connection.
             Interlocked.Exchange(ref _lastDeathAt, time.GetTimestamp());
             after.ForEach(static node => node.EndEarlierCalls());
         }

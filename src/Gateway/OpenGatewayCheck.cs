@@ -16,7 +16,9 @@ internal sealed partial class OpenGatewayCheck(
 {
     private static readonly TimeSpan RetryPeriod = TimeSpan.FromSeconds(1);
 
-    /// <summary>Returns the problem of a gateway that is more open than its nodes, or null.</summary>
+    /// <summary>
+    /// Returns a warning if some node requires an access token and this gateway does not; otherwise null.
+    /// </summary>
     public static string? FindProblem(GatewaySettings settings, ClusterStatus status)
     {
         string[] nodesWithTokens =

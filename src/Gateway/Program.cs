@@ -24,7 +24,7 @@ try
 {
     (GatewaySettings settings, IConfiguration configuration, string? warning) = command.Read(arguments);
 
-    // This option only prints the gateway's name and URL, and starts nothing.
+    // The option Where only prints the gateway's name and URL, and starts nothing.
     if (arguments.GetValue(command.Where))
     {
         Console.WriteLine(settings.NameAndUrl);
@@ -81,7 +81,7 @@ static string Banner(WebApplication app, GatewaySettings settings, string? warni
     return warning is null ? banner : $"{banner}\nWarning: {warning}";
 }
 
-// Waits until the gateway stops, and reports its state to systemd until then.
+// Waits until the gateway stops, and meanwhile reports the gateway's state to systemd.
 static async Task RunUntilStoppedAsync(WebApplication app)
 {
     var cluster = app.Services.GetRequiredService<ClusterDiststore>();

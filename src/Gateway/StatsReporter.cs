@@ -2,7 +2,9 @@ using Diststore.Core.Model.Monitoring;
 
 namespace Diststore.Gateway;
 
-/// <summary>Reports this gateway's statistics to the nodes, round-robin. Every node can then show them.</summary>
+/// <summary>
+/// Reports this gateway's statistics to the nodes, round-robin. Every node can then show these statistics.
+/// </summary>
 internal sealed partial class StatsReporter(
     IRequestStats stats,
     NodePool nodes,
@@ -14,7 +16,7 @@ internal sealed partial class StatsReporter(
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
 
     // Identifies this start of the gateway in its reports.
-    private readonly Guid _id = Guid.NewGuid();
+    private readonly Guid _incarnationId = Guid.NewGuid();
 
     /// <summary>Reports until <paramref name="stopping"/> is cancelled.</summary>
     /// <exception cref="OperationCanceledException">The gateway is stopping.</exception>
@@ -36,8 +38,8 @@ internal sealed partial class StatsReporter(
     {
         try
         {
-            ProcessStats report = stats.Read(withKeys: true); // with the hot keys
-            await node.Grain.ReportStatsAsync(_id, report).WaitAsync(ReplyTimeout, time, stopping);
+            ProcessStats report = stats.Read(withKeys: true); // the keys are the hot keys
+            await node.Grain.ReportStatsAsync(_incarnationId, report).WaitAsync(ReplyTimeout, time, stopping);
         }
         catch (Exception exception) when (!stopping.IsCancellationRequested)
         {

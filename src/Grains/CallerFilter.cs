@@ -24,7 +24,7 @@ public delegate bool OperatorCheck(string? authorization);
 /// handshake, which accepts a connection only if the other side has the secret key for that port.
 /// </remarks>
 internal sealed partial class CallerFilter(
-    NodeSettings node,
+    NodeSettings settings,
     EventRecorder events,
     ILogger<CallerFilter> logger,
     OperatorCheck? operatorCheck = null,
@@ -42,7 +42,7 @@ internal sealed partial class CallerFilter(
         .ToFrozenSet();
 
     private readonly Counter<long>? _refusedCalls = meters
-        ?.CreateFor(node.Name, MeterName)
+        ?.CreateFor(settings.Name, MeterName)
         .CreateCounter<long>("diststore.calls.refused", description: "Calls that their caller may not make.");
 
     private readonly HashSet<string> _loggedMethods = new(StringComparer.Ordinal); // guarded by itself
@@ -50,8 +50,8 @@ internal sealed partial class CallerFilter(
     /// <summary>Passes a call on, or refuses it.</summary>
     public Task Invoke(IIncomingGrainCallContext context)
     {
-        // The bearer token travels in Orleans' request context. Take removes it from there, for every call. Otherwise
-        // the called grain would pass it on with the calls that it makes itself.
+        // The bearer token travels in Orleans' request context. Take also removes the token from there. Otherwise the
+        // called grain would pass the token on with its own calls.
         string? authorization = OperatorToken.Take();
         bool isGateway = IsGateway(context.SourceId);
         bool mayCall = isGateway ? MayGatewayCall(context) : MayNodeCall(context);
@@ -82,8 +82,8 @@ internal sealed partial class CallerFilter(
 
     private static bool MayGatewayCall(IIncomingGrainCallContext context)
     {
-        // RelayGrain implements INamedNode, an interface that gateways may call on other grains. But only nodes may use
-        // a relay.
+        // Only nodes may use a relay. The check of the interface would not suffice, because RelayGrain implements
+        // INamedNode.
         if (context.Grain is RelayGrain)
         {
             return false;
@@ -128,7 +128,7 @@ internal sealed partial class CallerFilter(
     private Task Refuse(IIncomingGrainCallContext context)
     {
         string call = $"{context.InterfaceMethod.DeclaringType!.Name}.{context.MethodName}";
-        _refusedCalls?.Add(1, NodeMeters.TagOf(node.Name));
+        _refusedCalls?.Add(1, NodeMeters.TagOf(settings.Name));
 
         // Log only the first refusal of each method. Otherwise a caller could flood the log.
         lock (_loggedMethods)

@@ -60,7 +60,8 @@ internal sealed partial class ClusterMonitor(
 
         int[] holderCounts = [.. holders.Select(static names => names.Length)];
 
-        // The primary holds every replicated key, so its count is the cluster's. It is 0 if no primary answered.
+        // The primary holds every replicated key, so the number of its keys is the number of keys in the cluster. The
+        // result is 0 if no primary answered.
         long clusterKeyCount = nodes.Max(static node =>
             node.Stats is { Role: NodeRole.Primary } primary ? primary.Keys : 0
         );
@@ -144,7 +145,7 @@ internal sealed partial class ClusterMonitor(
     // Stats is null if the node did not answer.
     private sealed record NodeReply(string Name, NodeStats? Stats);
 
-    // Holds says for each key whether the node holds it. It is null if the node did not answer.
+    // Holds has one element for each asked key, true if the node holds the key. It is null if the node did not answer.
     private sealed record HeldKeys(string Name, bool[]? Holds);
 
     [LoggerMessage(2063, LogLevel.Debug, "The statistics of {Node} are unknown: {Reason}")]

@@ -11,14 +11,14 @@ internal sealed class GatewayReports(TimeProvider time)
     public const int MaxGateways = 256;
 
     /// <summary>
-    /// The time after which a report is dropped, and its gateway is no longer shown. It covers five reports, because a
-    /// gateway reports every two seconds.
+    /// The time after which a report is dropped, so that its gateway is no longer shown. A gateway reports every two
+    /// seconds, which is five times within this time.
     /// </summary>
     public static readonly TimeSpan Retention = TimeSpan.FromSeconds(10);
 
-    // Limits the total length of the hot keys in the reports that this node passes on in one reply. That is room for
-    // four reports of the maximum size. About five nodes have a report of the same gateway, so another node may still
-    // pass on the keys that this one leaves out.
+    // Limits the total length of the hot keys in all reports that this node passes on in one reply. The limit allows
+    // four reports of the maximum size. A gateway reports to changing nodes, so another node may pass on the hot keys
+    // that this node leaves out.
     private const int MaxKeyCharacters = 4 * ProcessStats.MaxKeyCharacters;
 
     private readonly ConcurrentDictionary<Guid, StoredReport> _reports = new();
@@ -33,8 +33,8 @@ internal sealed class GatewayReports(TimeProvider time)
     }
 
     /// <summary>
-    /// Returns all reports, but without their hot keys once the total length of those exceeds
-    /// <see cref="MaxKeyCharacters"/>.
+    /// Returns all reports. Once the total length of their hot keys exceeds <see cref="MaxKeyCharacters"/>, the
+    /// remaining reports are returned without hot keys.
     /// </summary>
     public static IEnumerable<GatewayReport> LimitKeys(IEnumerable<GatewayReport> reports)
     {

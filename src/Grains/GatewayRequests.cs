@@ -6,8 +6,9 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Grains;
 
 /// <summary>
-/// Checks the requests of gateways. A gateway has checked its clients' requests already, but a node does not rely on
-/// that. A key with a NUL character could reach an internal row, and a malformed transaction would crash the primary.
+/// Checks the requests of gateways. A gateway has checked its clients' requests already, but a node does not trust that
+/// check. For instance, a key with a NUL character could address an internal row, and a malformed transaction would
+/// crash the primary.
 /// </summary>
 /// <param name="maxValueBytes">The largest value that clients may write.</param>
 internal sealed class GatewayRequests(int maxValueBytes)
@@ -29,7 +30,7 @@ internal sealed class GatewayRequests(int maxValueBytes)
     }
 
     /// <summary>Checks keys and their number.</summary>
-    /// <exception cref="ArgumentException">There are too many, or one is invalid.</exception>
+    /// <exception cref="ArgumentException">There are too many keys, or a key is invalid.</exception>
     public static void Check(string[] keys, int max)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(keys.Length, max);
@@ -39,7 +40,7 @@ internal sealed class GatewayRequests(int maxValueBytes)
         }
     }
 
-    /// <summary>Checks messages. The primary limits their size.</summary>
+    /// <summary>Checks published messages, except for their size, which the primary limits.</summary>
     /// <exception cref="ArgumentException">A message has no channel.</exception>
     public static void Check(MessageRequest request)
     {
@@ -51,7 +52,7 @@ internal sealed class GatewayRequests(int maxValueBytes)
     }
 
     /// <summary>Checks the statistics that a gateway reports.</summary>
-    /// <exception cref="ArgumentException">They are too large, or a number or a hot key is invalid.</exception>
+    /// <exception cref="ArgumentException">The report is too large, or a number or a hot key is invalid.</exception>
     public static void Check(ProcessStats stats)
     {
         Check([.. stats.Keys.Select(static key => key.Key)], ProcessStats.MaxKeys);
@@ -64,7 +65,7 @@ internal sealed class GatewayRequests(int maxValueBytes)
     }
 
     /// <summary>Checks a value and its media type.</summary>
-    /// <exception cref="ArgumentException">One of them is invalid.</exception>
+    /// <exception cref="ArgumentException">The value or the media type is invalid.</exception>
     public void Check(byte[]? value, string? contentType)
     {
         if (value?.Length > maxValueBytes)
@@ -84,10 +85,10 @@ internal sealed class GatewayRequests(int maxValueBytes)
     }
 
     /// <summary>
-    /// Checks a transaction. Returns it with its <see cref="Transaction.MaxBytes"/> at most at this node's limit for
-    /// values, so that the primary enforces that limit on the values that the transaction produces.
+    /// Checks a transaction, and returns it. Lowers <see cref="Transaction.MaxBytes"/> to this node's limit for values
+    /// if necessary. The primary then enforces that limit on the values that the transaction produces.
     /// </summary>
-    /// <exception cref="ArgumentException">It is invalid.</exception>
+    /// <exception cref="ArgumentException">The transaction is invalid.</exception>
     public Transaction Check(Transaction transaction)
     {
         CheckCounts(transaction);
@@ -184,12 +185,12 @@ internal sealed class GatewayRequests(int maxValueBytes)
         }
     }
 
-    // Most transactions have one operation. The first comparison saves them the allocation of a set.
+    // Most transactions have one operation. The check of Length avoids allocating a set for those.
     private static bool HasDuplicateKeys(Write[] operations) =>
         operations.Length > 1 && operations.DistinctBy(static operation => operation.Key).Count() < operations.Length;
 
-    // A run is a transaction that has Redis commands instead of operations. If it has an idempotency token, that must
-    // be a short-lived one.
+    // A run is a transaction that has Redis commands instead of operations. The idempotency token of a run, if there is
+    // one, must be short-lived.
     private bool IsValidRun(Command[] commands, Transaction run)
     {
         if (commands.Length == 0 || run.Operations.Length > 0)
@@ -223,8 +224,8 @@ internal sealed class GatewayRequests(int maxValueBytes)
             return false;
         }
 
-        // An argument can be a key, which may be longer than a small maxValueBytes. So the larger of two limits
-        // applies. A null argument makes the comparison false.
+        // An argument can be a key, and a key may be longer than maxValueBytes. So arguments up to Command.MaxBytes are
+        // always allowed. A null argument makes the comparison false.
         return command.Arguments.All(argument => argument?.Length <= Math.Max(maxValueBytes, Command.MaxBytes))
             && command.Keys.All(static key => key is not null && KeyRules.FindError(key) is null);
     }

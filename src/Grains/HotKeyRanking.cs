@@ -6,8 +6,8 @@ namespace Diststore.Grains;
 internal static class HotKeyRanking
 {
     /// <summary>
-    /// Adds up the reads of each key at all processes, and returns the keys with the most reads first. Their number and
-    /// their total length are limited.
+    /// Adds up the reads of each key over all processes, and returns the keys, the most read first. The result is
+    /// limited by <see cref="ProcessStats.MaxKeys"/> and <see cref="ProcessStats.MaxKeyCharacters"/>.
     /// </summary>
     public static KeyStats[] Merge(IEnumerable<ProcessStats> processes)
     {
@@ -47,11 +47,11 @@ internal static class HotKeyRanking
         long heldKeyCountOfAllNodes
     )
     {
-        var ranks = new List<RankHolders>();
+        var groups = new List<RankHolders>();
         for (int firstRank = 1; firstRank <= holderCounts.Length; firstRank *= 2)
         {
             int lastRank = Math.Min((2 * firstRank) - 1, holderCounts.Length);
-            ranks.Add(new RankHolders(firstRank, lastRank, holderCounts.Take((firstRank - 1)..lastRank).Average()));
+            groups.Add(new RankHolders(firstRank, lastRank, holderCounts.Take((firstRank - 1)..lastRank).Average()));
         }
 
         // Clients also read keys that do not exist. Such a key has a rank, but no node holds it, and clusterKeyCount
@@ -60,10 +60,10 @@ internal static class HotKeyRanking
         if (clusterKeyCount > existingRankedKeys)
         {
             long unrankedKeys = clusterKeyCount - existingRankedKeys;
-            double averageOfOthers = Math.Max(0, heldKeyCountOfAllNodes - holderCounts.Sum()) / (double)unrankedKeys;
-            ranks.Add(new RankHolders(holderCounts.Length + 1, holderCounts.Length + unrankedKeys, averageOfOthers));
+            double averageHolders = Math.Max(0, heldKeyCountOfAllNodes - holderCounts.Sum()) / (double)unrankedKeys;
+            groups.Add(new RankHolders(holderCounts.Length + 1, holderCounts.Length + unrankedKeys, averageHolders));
         }
 
-        return [.. ranks];
+        return [.. groups];
     }
 }

@@ -61,8 +61,8 @@ internal sealed partial class MasterRegistryGrain(
 
     public override Task OnDeactivateAsync(DeactivationReason reason, CancellationToken cancellationToken)
     {
-        // Deactivation at shutdown is normal, and is not logged. Orleans gives DirectoryFailure as its reason if the
-        // grain directory stops before this grain.
+        // Deactivation at shutdown is normal, and is not logged. DirectoryFailure also occurs at shutdown, if the grain
+        // directory stops before this grain.
         if (reason.ReasonCode is not (DeactivationReasonCode.ShuttingDown or DeactivationReasonCode.DirectoryFailure))
         {
             LogDeactivated(logger, reason.ReasonCode);
@@ -100,8 +100,8 @@ internal sealed partial class MasterRegistryGrain(
     public Task<MemberList> GetMembersAsync() =>
         Task.FromResult(members.List() with { Availability = node.Availability });
 
-    // Moves the registry if it has chosen another node for itself. The grain migrates, and does not just deactivate.
-    // Other nodes have cached its address, so their next call would activate it here again.
+    // Moves the registry if it has chosen another node as its host. The grain must migrate. If it only deactivated, the
+    // next call would activate it here again, because other nodes have cached this address.
     private void MoveIfMisplaced()
     {
         string chosen = _registry.ChooseNode(node.Name, node.KnownView);

@@ -34,7 +34,7 @@ public sealed class MemberSet
             }
         }
 
-        // Include this node even while it joins or leaves, unless another node has precedence for the name.
+        // Include this node even while it joins or leaves, unless another silo of the same name has precedence.
         if (!silos.TryGetValue(self, out SiloAddress? holder) || !HasPrecedenceOver(holder, local))
         {
             silos[self] = local;
@@ -77,8 +77,8 @@ public sealed class MemberSet
     public IPEndPoint? EndpointOf(string name) => FindSilo(name)?.Endpoint;
 
     /// <summary>
-    /// Returns a grain key that addresses a silo by its address instead of its node's name. The key begins with
-    /// <c>@</c>, which no node name does.
+    /// Returns a grain key that names a silo by its address, and not by the name of its node. The grain key begins with
+    /// <c>@</c>, so it cannot be mistaken for a node's name.
     /// </summary>
     public static string KeyOf(SiloAddress silo)
     {
@@ -87,7 +87,7 @@ public sealed class MemberSet
     }
 
     /// <summary>
-    /// Returns the silo of a live node, or <see langword="null"/>. Instead of a node's name, it also accepts a grain
+    /// Returns the silo of a live node, or <see langword="null"/>. <paramref name="name"/> is a node's name, or a grain
     /// key from <see cref="KeyOf"/>.
     /// </summary>
     public SiloAddress? FindSilo(string name)
@@ -102,9 +102,9 @@ public sealed class MemberSet
     }
 
     /// <summary>
-    /// Returns true if <paramref name="one"/> has precedence over another silo of the same name. At the same endpoint,
-    /// the silo that started later wins, because the earlier one must be dead. At different endpoints the silo that
-    /// started earlier wins, and then the lower address. A silo's generation is its start time.
+    /// Decides between two silos of the same name. Returns true if <paramref name="one"/> wins. At the same endpoint,
+    /// the silo that started later wins, because the earlier one must be dead. At different endpoints, the silo that
+    /// started earlier wins; with equal start times, the lower address wins. A silo's generation is its start time.
     /// </summary>
     public static bool HasPrecedenceOver(SiloAddress one, SiloAddress other)
     {

@@ -14,12 +14,12 @@ using Orleans.Placement;
 namespace Diststore.Grains;
 
 /// <summary>
-/// Holds a <see cref="Node"/>, and so the node's local cache, and makes it callable from the whole cluster. There is
-/// one such grain per node. A local hit needs no grain call, because the HTTP and Redis servers in the node's process
-/// hold the same <see cref="Node"/> object, and read its thread-safe cache directly.
+/// Holds a <see cref="Node"/> with its local cache, and makes the node callable from the whole cluster. There is one
+/// such grain per node. A local hit needs no grain call, because the HTTP and Redis servers in the node's process hold
+/// the same <see cref="Node"/> object, and read its thread-safe cache directly.
 /// </summary>
 /// <remarks>
-/// The grain's key is the node's name, and it runs in that node's silo. Other nodes and gateways call it.
+/// The grain's key is the node's name, and the grain runs in that node's silo. Its callers are nodes and gateways.
 /// </remarks>
 [Reentrant, Immovable, KeepAlive, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed class NodeGrain(
@@ -63,7 +63,8 @@ internal sealed class NodeGrain(
     {
         WriteResult result = await ServingNode().WriteAsync(gatewayRequests.Check(transaction), cancellationToken);
 
-        // Nothing was written. If this node has begun to stop meanwhile, the exception makes the gateway try another.
+        // Unavailable means that nothing was written. So if this node has begun to stop meanwhile, the gateway can
+        // safely try another node.
         if (result.Outcome == WriteOutcome.Unavailable)
         {
             ThrowIfStopping();
@@ -141,7 +142,7 @@ internal sealed class NodeGrain(
 
     public async Task<MemberList> WaitForMembersAsync(long known, TimeSpan timeout)
     {
-        MemberList list = await members.WaitAsync(known, timeout);
+        MemberList list = await members.WaitAsync(knownVersion: known, timeout);
         return list with { Availability = node.Availability };
     }
 

@@ -10,8 +10,8 @@ namespace Diststore.Grains;
 internal sealed class NodePlacementAttribute() : PlacementAttribute(new NodePlacement());
 
 /// <summary>
-/// Placement by name. The key and the membership determine the silo, so no grain directory is needed. With a directory,
-/// a grain would depend on the silo that holds its directory entry.
+/// Placement by node name. The grain's key and the membership determine the silo, so no grain directory is needed. With
+/// a directory, a grain would depend on the silo that holds its directory entry.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.nodeplacement")]
 internal sealed class NodePlacement : PlacementStrategy
@@ -21,8 +21,8 @@ internal sealed class NodePlacement : PlacementStrategy
 
 /// <summary>
 /// Finds a grain's silo by the node name in the grain's key. Fails with <see cref="NodeNotFoundException"/> for an
-/// unknown name. That exception reaches the caller at once; after one of its own exceptions, Orleans would retry for a
-/// while.
+/// unknown name. Orleans passes this exception to the caller at once. With an exception type of Orleans, Orleans would
+/// first retry for a while.
 /// </summary>
 internal sealed class NodePlacementDirector(ClusterMembers members) : IPlacementDirector
 {

@@ -1,11 +1,12 @@
 namespace Diststore.Grains;
 
 /// <summary>
-/// Names and texts of Orleans for which it has no public API. <c>OrleansInternalsTests</c> fails if one changes.
+/// Names and texts that Orleans uses, but does not offer in its public API. <c>OrleansInternalsTests</c> fails if one
+/// of them changes.
 /// </summary>
 public static class OrleansInternals
 {
-    /// <summary>The prefix of the grain key of the client that Orleans hosts in each silo.</summary>
+    /// <summary>Orleans hosts a client in each silo. The grain key of that client begins with this text.</summary>
     public static ReadOnlySpan<byte> HostedClientPrefix => "hosted-"u8;
 
     /// <summary>The interface through which every client reads the cluster's manifest.</summary>

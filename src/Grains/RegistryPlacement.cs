@@ -14,9 +14,10 @@ internal sealed class RegistryPlacementAttribute() : PlacementAttribute(new Regi
 internal sealed class RegistryPlacement : PlacementStrategy;
 
 /// <summary>
-/// Chooses the registry's silo. A registry that moves has chosen its silo itself, and passes it as a placement hint. A
-/// new registry starts on the master that is not the primary, because any other node may be cut off from the primary.
-/// Without such a master, it starts on a random node, if possible not on the primary.
+/// Chooses the registry's silo. When the registry moves, <see cref="MasterRegistryGrain"/> passes the chosen silo as a
+/// placement hint. A new registry starts on the other master (the secondary or learner), because any other node may be
+/// cut off from the primary. If there is no other master, the registry starts on a random node, if possible not on the
+/// primary.
 /// </summary>
 internal sealed class RegistryPlacementDirector(Node node, ClusterMembers members) : IPlacementDirector
 {

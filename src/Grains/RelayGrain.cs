@@ -10,9 +10,9 @@ using Orleans.Placement;
 namespace Diststore.Grains;
 
 /// <summary>
-/// Forwards calls to the primary, for nodes that cannot reach it directly. It runs in the silo of the relay. It calls
-/// the primary directly through the transport, even if the relay's own node uses a relay. So no call passes two relays.
-/// It does not limit the calls in progress, because the calling nodes do. It has no state.
+/// Forwards calls to the primary, for nodes that cannot reach the primary directly. This grain runs in the silo of the
+/// relay, and has no state. It always calls the primary directly, even if the relay's own node uses a relay. So no call
+/// passes two relays. The calling nodes limit their calls in progress, so this grain needs no limit.
 /// </summary>
 [GrainType(TypeName), Reentrant, Immovable, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed class RelayGrain(ITransport transport) : Grain, IRelayGrain

@@ -3,7 +3,7 @@ using System.Text.Json.Serialization;
 
 namespace Diststore.Silo;
 
-/// <summary>The lines of JSON that the program prints for the command <c>diststore</c>.</summary>
+/// <summary>The lines of JSON that <c>diststored</c> prints, and the command <c>diststore</c> reads.</summary>
 [JsonSourceGenerationOptions(JsonSerializerDefaults.Web)]
 [JsonSerializable(typeof(VerifiedBackup))]
 [JsonSerializable(typeof(VoterList))]

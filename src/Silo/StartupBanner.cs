@@ -52,11 +52,11 @@ internal static class StartupBanner
             redisCli += " -a \"$TOKEN\"";
         }
 
-        // The example reads from another node than it writes to, to show that the nodes share their data.
-        SiloSettings reader = nodes.Count > 1 ? nodes[1] : first;
+        // The example writes to one node and reads from another. This shows that the nodes share their data.
+        SiloSettings nodeToReadFrom = nodes.Count > 1 ? nodes[1] : first;
         text.AppendLine("Try:");
         text.AppendLine($"  {curl} -d key=hello -d value=world {first.Url}/");
-        text.AppendLine($"  {curl} {reader.Url}/get/hello");
+        text.AppendLine($"  {curl} {nodeToReadFrom.Url}/get/hello");
         text.AppendLine($"  {curl} {nodes[^1].Url}/v1/cluster");
         if (first.Redis.Port != 0)
         {

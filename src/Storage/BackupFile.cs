@@ -7,25 +7,25 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Storage;
 
 /// <summary>Describes a backup.</summary>
-/// <param name="ClusterId">The cluster that the backup was taken from.</param>
+/// <param name="ClusterId">The name of the cluster that the backup was taken from.</param>
 /// <param name="Applied">The last log position that the backup includes.</param>
-/// <param name="Entries">Number of entries without tombstones.</param>
+/// <param name="Entries">The number of entries, not counting tombstones.</param>
 /// <param name="Bytes">Length of the file.</param>
 public sealed record BackupInfo(string ClusterId, LogPosition Applied, long Entries, long Bytes);
 
 /// <summary>The head of a backup: the cluster's name, and the state of the store that was backed up.</summary>
 internal readonly record struct BackupHead(string ClusterId, StoreState State);
 
-/// <summary>An entry that was read from a file.</summary>
+/// <summary>An entry that was read from a backup or from a damaged store.</summary>
 /// <param name="Entry">The entry.</param>
 /// <param name="OrderedAt">For a tombstone, the time from which its retention counts. Otherwise unused.</param>
 internal readonly record struct DatedEntry(Entry Entry, DateTimeOffset OrderedAt);
 
 /// <summary>
 /// The backup format. All numbers are big-endian and have 4 bytes. The head is <c>DSBACKUP</c>, the format number, and
-/// three fields that each follow their length: the cluster's name, the store's summary row and its epoch history (see
-/// <see cref="MetaRows"/>). The entries follow in key order: length of key, length of row, key, row. A key length of
-/// zero ends them. The file ends with the SHA-256 of everything before.
+/// three fields, each preceded by its length: the cluster's name, the store's summary row and the store's epoch history
+/// (see <see cref="MetaRows"/>). The entries follow in key order: length of key, length of row, key, row. A key length
+/// of zero marks the end of the entries. The file ends with the SHA-256 of everything before.
 /// </summary>
 internal static class BackupFile
 {
@@ -35,7 +35,7 @@ internal static class BackupFile
     private const int MaxRowBytes = 1 << 30;
     private const int FirstBufferBytes = 1 << 20; // the buffer of a longer row grows while the row is read
 
-    // A restored store adds a large number to the backup's highest epoch. A backup with an epoch above this limit
+    // StoreState.Restored adds a large number to the backup's highest epoch. A backup with an epoch above this limit
     // counts as damaged, so that the sum cannot overflow.
     private const long MaxEpoch = long.MaxValue / 2;
 
@@ -73,8 +73,8 @@ internal static class BackupFile
     }
 
     /// <summary>
-    /// Reads a backup from start to end, and then compares the checksum. Until then the content can be anything, so
-    /// every length and row is checked.
+    /// Reads a backup from start to end, and then compares the checksum. Before that comparison the content cannot be
+    /// trusted, so every length and row is checked.
     /// </summary>
     public sealed class Reader(Stream file) : IDisposable
     {

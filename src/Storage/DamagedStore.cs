@@ -8,8 +8,9 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Reads as much as possible from a store whose files are damaged. Changes its files only if RocksDB (the engine)
-/// cannot open them otherwise, or if writes are missing that a repair of the files may recover. Reads are thread-safe.
+/// Reads as much as possible from a store whose files are damaged. <see cref="Open"/> changes the files in only two
+/// cases: RocksDB (the engine) cannot open the store, or <see cref="EngineRepair"/> may recover missing writes. Reads
+/// are thread-safe.
 /// </summary>
 internal sealed class DamagedStore : IDisposable
 {
@@ -30,8 +31,9 @@ internal sealed class DamagedStore : IDisposable
     public StoreState State { get; }
 
     /// <summary>
-    /// Batches that the store has applied, but that still have a row as pending batches. This happens if a part of the
-    /// engine's write-ahead log is lost. These rows may then be the only place that has the batches' entries.
+    /// Batches that the store has applied, but whose rows are still in the column family of pending batches. This
+    /// happens if a part of the engine's write-ahead log is lost. These rows may then be the only place that has the
+    /// batches' entries.
     /// </summary>
     public IReadOnlyList<Batch> AppliedBatches { get; private set; } = [];
 
@@ -42,7 +44,7 @@ internal sealed class DamagedStore : IDisposable
     public bool IsLogIntact { get; private set; }
 
     /// <summary>Opens a damaged store.</summary>
-    /// <param name="path">Its folder. No store may have it open.</param>
+    /// <param name="path">The store's folder, which must not be in use.</param>
     /// <param name="blockCacheBytes">The size of the block cache.</param>
     /// <exception cref="RocksDbException">Nothing can be read.</exception>
     public static DamagedStore Open(string path, long blockCacheBytes)
@@ -94,7 +96,8 @@ internal sealed class DamagedStore : IDisposable
     }
 
     /// <summary>
-    /// Returns exactly this version of a key, applied or pending; null if it is not there or cannot be read.
+    /// Returns exactly this version of a key, applied or pending; null if the store lacks that version or cannot read
+    /// it.
     /// </summary>
     public Entry? Read(KeyVersion wanted)
     {

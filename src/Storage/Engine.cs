@@ -21,13 +21,14 @@ internal enum ColumnFamily
 }
 
 /// <summary>
-/// Wraps RocksDB. Each error becomes a <see cref="StoreFailedException"/>, and the first one ends writing for good. Use
-/// native objects only between <see cref="Enter"/> and <see cref="Exit"/>, because closing frees them.
+/// Wraps an open RocksDB database. Each error becomes a <see cref="StoreFailedException"/>. The first error sets
+/// <see cref="Failure"/>, and from then on <see cref="GroupCommitter"/> refuses all writes. Use native objects only
+/// between <see cref="Enter"/> and <see cref="Exit"/>, because closing the database frees those objects.
 /// </summary>
 internal sealed class Engine : IDisposable
 {
-    // CloseAsync adds this to _users, the number of callers between Enter and Exit. So _users is negative once closing
-    // has begun, and equals this constant when the last of those callers has left.
+    // CloseAsync adds this constant to _users, the number of callers between Enter and Exit. So _users is negative once
+    // closing has begun, and equals this constant when the last of those callers has left.
     private const long ClosingOffset = long.MinValue;
 
     private readonly RocksDb _db;
@@ -35,25 +36,27 @@ internal sealed class Engine : IDisposable
     private readonly EngineReadOptions _memoryOnlyOptions = new EngineReadOptions()
         .SetVerifyChecksums(true)
         .SetMemoryOnly();
-    private readonly WriteOptions _write = new(); // without an fsync: FsyncWal covers many batches at once
+    private readonly WriteOptions _write = new(); // no fsync: FsyncWal covers many batches at once
     private readonly TaskCompletionSource _allUsersLeft = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Action<StoreFailedException, bool> _onFailed;
     private long _users; // interlocked; negative once closing has begun
-    private StoreFailedException? _failure; // the first one; interlocked
+    private StoreFailedException? _failure; // the first failure; interlocked
 
-    /// <param name="db">The database. This instance disposes it.</param>
-    /// <param name="onFailed">Receives the first failure, on any thread. The flag is true if files are damaged.</param>
+    /// <param name="db">The database, which this instance owns and disposes.</param>
+    /// <param name="onFailed">
+    /// Receives the first failure, on any thread. The second argument is true if files are damaged.
+    /// </param>
     public Engine(RocksDb db, Action<StoreFailedException, bool> onFailed)
     {
         _db = db;
         _onFailed = onFailed;
     }
 
-    /// <summary>The failure that ended writing, or <see langword="null"/>.</summary>
+    /// <summary>The first failure, after which the store accepts no more writes; or <see langword="null"/>.</summary>
     public StoreFailedException? Failure => Volatile.Read(ref _failure);
 
     /// <summary>
-    /// RocksDB's own sequence number of its last write. It is unrelated to the sequence of a log position.
+    /// RocksDB's own sequence number of its last write. This number is unrelated to the sequence of a log position.
     /// </summary>
     public long Sequence => _db.Sequence;
 
@@ -148,7 +151,9 @@ internal sealed class Engine : IDisposable
         out T? result
     ) => TryGet(family, key, _memoryOnlyOptions, read, out result);
 
-    /// <summary>Iterates over rows in key order, now or in a snapshot.</summary>
+    /// <summary>
+    /// Iterates in key order over the rows of a snapshot, or over the current rows if the snapshot is null.
+    /// </summary>
     public RowIterator Scan(ColumnFamily family, Snapshot? snapshot, bool fillCache)
     {
         EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetFillCache(fillCache);
@@ -167,7 +172,7 @@ internal sealed class Engine : IDisposable
 
     public void Delete(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key) => batch.Delete(_db[family], key);
 
-    /// <summary>Writes a batch to RocksDB's write-ahead log without an fsync, and makes it visible.</summary>
+    /// <summary>Writes a batch to RocksDB's write-ahead log without an fsync, and makes the rows visible.</summary>
     public void Write(WriteBatch batch)
     {
         nint error = 0;
@@ -195,7 +200,10 @@ internal sealed class Engine : IDisposable
         }
     }
 
-    /// <summary>Creates the exception of a failure, and ends writing for good.</summary>
+    /// <summary>
+    /// Returns the exception for a failure. If this is the first failure, also sets <see cref="Failure"/> and reports
+    /// the failure.
+    /// </summary>
     public StoreFailedException Fail(string operation, string reason, bool isDamage)
     {
         var failure = new StoreFailedException(
@@ -212,8 +220,8 @@ internal sealed class Engine : IDisposable
     }
 
     /// <summary>
-    /// If <paramref name="error"/> is not 0, frees the native error text that it points to, ends writing for good, and
-    /// throws.
+    /// Does nothing if <paramref name="error"/> is 0. Any other value points to a native error text. This method then
+    /// frees the text, and throws the result of <see cref="Fail"/>.
     /// </summary>
     public void Check(nint error, string operation)
     {

@@ -6,16 +6,16 @@ namespace Diststore.Storage;
 
 /// <summary>
 /// Patches a write-ahead log of RocksDB (the engine), so that the engine can read the records that follow a damaged
-/// one. Without the patch, it would skip the rest of the block, because the length of the damaged record could be
-/// wrong. This class uses the checksum to find out whether the length or the data is damaged. The format is that of
-/// RocksDB's <c>db/log_format.h</c>.
+/// record. Without the patch, the engine would skip the rest of the block, because the length of the damaged record
+/// could be wrong. This class uses the checksum to find out whether the length or the data is damaged. The format is
+/// that of RocksDB's <c>db/log_format.h</c>.
 /// </summary>
 internal static class EngineLog
 {
-    /// <summary>The size of a block. No record crosses its end: longer ones are split.</summary>
+    /// <summary>The size of a block. RocksDB splits a record that would cross the end of a block.</summary>
     public const int BlockBytes = 32 << 10;
 
-    // A record: checksum (4 bytes), length (2), type (1), data. The checksum is that of the type and the data.
+    // A record: checksum (4 bytes), length (2), type (1), data. The checksum covers the type and the data.
     private const int LengthOffset = 4;
     private const int TypeOffset = 6;
     private const int TypeBytes = 1;
@@ -26,8 +26,8 @@ internal static class EngineLog
     private const byte NoOperation = 0x0D; // an operation of a write batch that does nothing
 
     /// <summary>
-    /// Patches each damaged record in the file. If only its length is damaged, corrects the length. Otherwise replaces
-    /// the record by an empty write of the same length.
+    /// Patches each damaged record in the file. If only the record's length field is damaged, corrects that field.
+    /// Otherwise overwrites the record with a write batch of the same length that does nothing.
     /// </summary>
     /// <exception cref="IOException">The file cannot be read or written.</exception>
     public static void SkipDamage(string path)
@@ -92,7 +92,8 @@ internal static class EngineLog
     private static bool StartsWithRecord(ReadOnlySpan<byte> rest) =>
         rest.Length >= HeaderBytes && rest[..HeaderBytes].ContainsAnyExcept((byte)0);
 
-    // Writes the type, a batch header of zeros (no operations are counted), and no-ops up to the record's end.
+    // Overwrites a record with an empty write batch: the record type, a batch header of zeros, and then NoOperation up
+    // to the record's end.
     private static void FillWithEmptyBatch(Span<byte> typeAndData)
     {
         typeAndData.Fill(NoOperation);
@@ -100,7 +101,7 @@ internal static class EngineLog
         typeAndData[0] = FullRecordType;
     }
 
-    // Returns the length of the data that has this checksum, if there is one.
+    // Tries each length of the data, and returns the first length that gives this checksum; null if no length does.
     private static int? FindLength(ReadOnlySpan<byte> typeAndData, uint checksum)
     {
         uint sum = uint.MaxValue;

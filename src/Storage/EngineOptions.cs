@@ -23,8 +23,9 @@ internal static class EngineOptions
 
     // The number of new table files of the change index that the engine compacts at once. A learner's full sync writes
     // entries in key order, so each new file has sequences from the whole range and overlaps all others. Compacting
-    // fewer at once would rewrite most rows many times. The number stays below 20, where RocksDB slows down writes.
-    private const int ChangeFilesPerMerge = 16;
+    // fewer at once would rewrite most rows many times. Keep this number below 20, because RocksDB slows down writes at
+    // 20 new files.
+    private const int ChangeFilesPerCompaction = 16;
 
     private const int DeletionWindowRows = 8192;
     private const uint FilterPartitionBytes = 8 << 10;
@@ -53,12 +54,13 @@ internal static class EngineOptions
         Native.rocksdb_options_set_paranoid_checks(handle, 1);
         Native.rocksdb_options_set_allow_concurrent_memtable_write(handle, 0); // only one thread writes
 
-        // The engine drops an incomplete end of its WAL when it opens. The durable watermark (see DataDirectory)
-        // records how far the WAL must reach, and so shows whether fsynced writes were lost with that end.
+        // At its start, the engine silently drops an incomplete end of the WAL. To detect a loss of fsynced writes,
+        // StoreOpening.CheckFolder compares the WAL with the watermark file of DataDirectory.
         Native.rocksdb_options_set_wal_recovery_mode(handle, PointInTimeRecovery);
 
-        // The engine records each finished WAL file and its length in its manifest (its list of files). It then refuses
-        // to open if one is missing or cut. The newest WAL file is not recorded there; the durable watermark covers it.
+        // The engine records the length of each finished WAL file in the manifest, the list of the database's files.
+        // The database then does not open if such a WAL file is missing or too short. The manifest does not list the
+        // newest WAL file; the watermark file covers that one.
         Native.rocksdb_options_set_track_and_verify_wals_in_manifest(handle, 1);
         Native.rocksdb_options_set_max_open_files(handle, MaxOpenFiles);
         Native.rocksdb_options_set_max_total_wal_size(handle, MaxWalBytes);
@@ -91,13 +93,14 @@ internal static class EngineOptions
         SetTableOptions(handle, cache);
         if (family == ColumnFamily.Entries)
         {
-            // Most writes look up a row to replace and find none. This filter makes that fast for unflushed rows.
+            // Each write looks up the key's old row, which is usually not in the write buffer. A Bloom filter saves the
+            // search of that buffer.
             Native.rocksdb_options_set_memtable_prefix_bloom_size_ratio(handle, UnflushedBloomRatio);
             Native.rocksdb_options_set_memtable_whole_key_filtering(handle, 1);
         }
 
         // A scan has to step over each deleted row that is not yet compacted. So the engine compacts a file early if
-        // half of any DeletionWindowRows consecutive rows are deletions, or half of the whole file.
+        // deletions are half of the file's rows, or half of any DeletionWindowRows consecutive rows.
         Native.rocksdb_options_add_compact_on_deletion_collector_factory_del_ratio(
             handle,
             windowRows: DeletionWindowRows,
@@ -106,7 +109,7 @@ internal static class EngineOptions
         );
         if (family == ColumnFamily.Changes)
         {
-            Native.rocksdb_options_set_level0_file_num_compaction_trigger(handle, ChangeFilesPerMerge);
+            Native.rocksdb_options_set_level0_file_num_compaction_trigger(handle, ChangeFilesPerCompaction);
         }
 
         // Compression does not pay for pending batches, which are deleted soon, or for the change index, which has only
@@ -140,7 +143,7 @@ internal static class EngineOptions
     }
 
     // Inserting is faster in a small buffer. This matters for the change index, because a learner's full sync inserts
-    // its sequences in random order.
+    // sequences in random order.
     private static uint WriteBufferBytesOf(ColumnFamily family) =>
         family switch
         {

@@ -5,18 +5,18 @@ namespace Diststore.Storage;
 
 /// <summary>
 /// Repairs the files of a store that RocksDB (the engine) cannot open. The engine keeps rows in table files
-/// (<c>*.sst</c>) and write-ahead logs (<c>*.log</c>). A manifest lists them, and the file <c>CURRENT</c> names the
-/// manifest.
+/// (<c>*.sst</c>) and write-ahead logs (<c>*.log</c>). A manifest lists these files, and the file <c>CURRENT</c> names
+/// the manifest.
 /// </summary>
 internal static class EngineRepair
 {
     /// <summary>
-    /// Returns true if <see cref="Run"/> has already changed the folder, which its subfolder <c>lost</c> shows. A
-    /// second run recovers nothing more.
+    /// Returns true if <see cref="Run"/> has already repaired the folder. Such a repair leaves the subfolder
+    /// <c>lost</c>. A second run would recover nothing more.
     /// </summary>
     public static bool HasRun(string path) => Directory.Exists(Path.Combine(path, "lost"));
 
-    /// <summary>Points <c>CURRENT</c> to the newest manifest. Returns false if there is none.</summary>
+    /// <summary>Points <c>CURRENT</c> to the newest manifest. Returns false if there is no manifest.</summary>
     public static bool PointToManifest(string path)
     {
         string? manifest = Directory
@@ -33,9 +33,9 @@ internal static class EngineRepair
     }
 
     /// <summary>
-    /// Writes a new manifest from the table files and write-ahead logs that can be read. The engine moves all others to
-    /// the folder <c>lost</c>. If the newest row of a key was in such a file, an older row reappears. So the caller has
-    /// to compare each entry's version with the change index.
+    /// Writes a new manifest from the table files and write-ahead logs that can be read. The engine moves the
+    /// unreadable files to the folder <c>lost</c>. If the newest row of a key was in an unreadable file, an older row
+    /// reappears. So the caller has to compare each entry's version with the change index.
     /// </summary>
     /// <exception cref="RocksDbException">The folder cannot be repaired.</exception>
     public static void Run(string path)
@@ -52,9 +52,9 @@ internal static class EngineRepair
         RocksDbException.ThrowIf(error);
     }
 
-    // The engine's repair learns the column families only from table files. If a family has none, the repair drops that
-    // family's rows from the write-ahead logs. So this creates a table file without data for each family in a temporary
-    // database, and moves these files into the store.
+    // The engine's repair learns the column families only from table files. If a family has no table file, the repair
+    // drops that family's rows from the write-ahead logs. So this method lets a temporary database create one table
+    // file without data for each family, and moves these files into the store.
     private static void AddEmptyTableFiles(string path)
     {
         string temporaryFolder = Path.Combine(path, "families");

@@ -5,24 +5,24 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Recently read entries, bounded in bytes. A hit does not call the storage engine. Thread-safe.
+/// Recently read entries, bounded in bytes. A hit does not call RocksDB (the engine). Thread-safe.
 /// <para>
 /// A reader must not add an entry that a writer has just replaced. So each key has a <em>generation</em>, a counter
-/// that the writer raises after a change of the key has become visible in RocksDB (the engine). The reader notes the
-/// generation before it reads the engine, and the cache accepts the entry only if the generation is still the same.
+/// that the writer raises after a change of the key has become visible in the engine. The reader notes the generation
+/// before it reads the engine, and the cache accepts the entry only if the generation is still the same.
 /// </para>
 /// <para>
-/// The writer removes a key from the cache before its change becomes visible. Otherwise a reader could see the new
-/// entry in the engine and then the old one here.
+/// The writer removes a key from the cache before the change of that key becomes visible. Otherwise a reader could see
+/// the new entry in the engine, and afterwards the old entry in this cache.
 /// </para>
 /// </summary>
 /// <param name="maxBytes">The limit for the sum of <see cref="Entry.SizeBytes"/>.</param>
 internal sealed class EntryCache(long maxBytes)
 {
-    // Keys are divided by their hash into this many groups, the stripes. The keys of a stripe share one generation. A
-    // power of two.
+    // Keys are divided by their hash into this many groups, the stripes. The keys of a stripe share one generation. The
+    // number must be a power of two.
     private const int Stripes = 1024;
-    private const int MaxKeysOneByOne = 2048; // a larger change, such as a page of a sync, clears the cache
+    private const int MaxKeysRemovedSingly = 2048; // a write of more keys clears the whole cache
 
     private readonly Lock _lock = new();
     private readonly SieveTable<SieveSlot> _entries = new(maxBytes); // written under _lock
@@ -75,7 +75,7 @@ internal sealed class EntryCache(long maxBytes)
     {
         lock (_lock)
         {
-            if (keys.Count > MaxKeysOneByOne)
+            if (keys.Count > MaxKeysRemovedSingly)
             {
                 _areAllKeysChanging = true;
                 _entries.Clear();
@@ -95,7 +95,7 @@ internal sealed class EntryCache(long maxBytes)
     {
         lock (_lock)
         {
-            if (keys.Count > MaxKeysOneByOne)
+            if (keys.Count > MaxKeysRemovedSingly)
             {
                 _areAllKeysChanging = false;
                 for (int i = 0; i < Stripes; i++)

@@ -7,19 +7,19 @@ using Diststore.Storage.Bindings;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Reads the entries of given keys. It tries the store's <see cref="EntryCache"/>, then the memory of RocksDB (the
+/// Reads the entries of given keys. A read tries the store's <see cref="EntryCache"/>, then the memory of RocksDB (the
 /// engine), and then the disk. A <em>head</em> is an entry without its value. Thread-safe.
 /// </summary>
 internal sealed class EntryReader : IDisposable
 {
-    // The numbers of threads that read whole entries and heads from disk. A read of many keys is split among all
-    // threads of its kind, because disks serve several requests at a time.
+    // The numbers of threads that read whole entries and heads from disk. A read of many keys is split among all entry
+    // threads or all head threads, because disks serve several requests at a time.
     private const int EntryReadThreads = 4;
 
     private const int HeadReadThreads = 2;
 
-    // The most bytes of values that one call copies on the caller's thread. More are left to the read threads even if
-    // they are in memory, so that copying does not block the caller's scheduler.
+    // The most bytes of values that one call copies on the caller's thread. Further values are left to the read threads
+    // even if these values are in memory, so that copying does not block the caller's scheduler.
     private const int MaxCallerThreadBytes = 64 * 1024;
 
     private readonly ReadThreads _entryReads;
@@ -52,8 +52,8 @@ internal sealed class EntryReader : IDisposable
             : ReadFromEngineAsync(ColumnFamily.Entries, key);
 
     /// <summary>
-    /// Reads an entry without waiting. Returns false if that needs a read thread, or if the store is closing. If the
-    /// key has no entry, returns true and a null entry.
+    /// Reads an entry without waiting. Returns false if the read needs a read thread, or if the store is closing. If
+    /// the key has no entry, returns true and a null entry.
     /// </summary>
     public bool TryRead(string key, out Entry? entry)
     {
@@ -82,8 +82,8 @@ internal sealed class EntryReader : IDisposable
     }
 
     /// <summary>
-    /// Returns the entries of the first keys that fit into <paramref name="maxBytes"/>, and at least that of the first
-    /// key.
+    /// Returns the entries of the keys in order, as many as fit into <paramref name="maxBytes"/>. The result always
+    /// covers the first key.
     /// </summary>
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes)
     {
@@ -107,7 +107,7 @@ internal sealed class EntryReader : IDisposable
         return new ValueTask<ManyEntries>(new ManyEntries(entries));
     }
 
-    // Reads the heads first. They have the sizes of the values, so only values that fit are read.
+    // Reads the heads first, which have the sizes of the values. Then reads only the values that fit into `maxBytes`.
     private async ValueTask<ManyEntries> ReadManyFromEngineAsync(IReadOnlyList<string> keys, long maxBytes)
     {
         IReadOnlyList<EntryHead?> heads = await ReadHeadsAsync(keys);
@@ -122,8 +122,8 @@ internal sealed class EntryReader : IDisposable
         return new ManyEntries(entries[..count]);
     }
 
-    // Fills `entries` from the cache and the engine's memory. Returns the indexes of those that a read thread must
-    // read.
+    // Fills `entries` from the cache and the engine's memory. Returns the indexes of the keys that are left for the
+    // read threads.
     private int[] ReadManyFromMemory(IReadOnlyList<string> keys, IReadOnlyList<EntryHead?> heads, Entry?[] entries)
     {
         var leftForThreads = new List<int>();
@@ -193,10 +193,10 @@ internal sealed class EntryReader : IDisposable
                 );
             }
 
-            int[] all = [.. Enumerable.Range(0, keys.Count)];
-            await ReadInParallelAsync(_entryReads, EntryReadThreads, all, ReadRow);
+            int[] allIndexes = [.. Enumerable.Range(0, keys.Count)];
+            await ReadInParallelAsync(_entryReads, EntryReadThreads, allIndexes, ReadRow);
 
-            // Reads only the long values that fit.
+            // Reads only the long values that fit into `maxBytes`.
             int count = CountThatFit(rows, SizeBytes, maxBytes);
             var entries = new Entry?[count];
             var leftForThreads = new List<int>();
@@ -222,8 +222,8 @@ internal sealed class EntryReader : IDisposable
     }
 
     // Tries to read the keys from memory, without a snapshot. The entries are consistent if none is newer than the
-    // position that was applied when the read began. Returns null if one is newer, if one needs the disk, or if they
-    // are too large.
+    // position that was applied when the read began. Returns null if an entry is newer, if an entry needs the disk, or
+    // if the entries together are too large.
     private ManyEntries? ReadWithoutSnapshot(IReadOnlyList<string> keys, long maxBytes)
     {
         long appliedAtStart = _getState().Applied.Sequence;
@@ -244,8 +244,9 @@ internal sealed class EntryReader : IDisposable
             }
         }
 
-        // A key that was found without an entry may have been deleted after the read began, and its tombstone removed
-        // since. The loop cannot notice that, but such a removal raises CompactedThrough above `appliedAtStart`.
+        // The loop cannot check the version of a key without an entry. Such a key may have been deleted after this read
+        // began, and the tombstone may already be removed. But that removal would have raised CompactedThrough above
+        // `appliedAtStart`.
         return _getState().CompactedThrough <= appliedAtStart ? new ManyEntries(entries) : null;
     }
 
@@ -254,7 +255,8 @@ internal sealed class EntryReader : IDisposable
     // The size of the head's entry, including its value.
     private static long SizeBytes(EntryHead? head) => head is null ? 0 : head.SizeBytes + (long)head.ValueBytes;
 
-    // The cache has the latest entries, not those of a snapshot. But an entry with the same version is the same entry.
+    // `head` is from a snapshot, and the cache has the latest entries. The cached entry is usable only if it has the
+    // same version as `head`.
     private bool TryGetCachedVersion(EntryHead head, out Entry? entry) =>
         _cache.TryGet(head.Key, out entry) && entry.Version == head.Version;
 
@@ -269,7 +271,7 @@ internal sealed class EntryReader : IDisposable
         return heads;
     }
 
-    // Fills `heads` from the cache and the engine's memory. Returns the indexes of those that need the disk.
+    // Fills `heads` from the cache and the engine's memory. Returns the indexes of the keys that need the disk.
     private int[] ReadHeadsFromMemory(IReadOnlyList<string> keys, EntryHead?[] heads)
     {
         List<int>? leftForThreads = null;
@@ -346,7 +348,8 @@ internal sealed class EntryReader : IDisposable
         }
     }
 
-    // Reads from the engine's memory on the caller's thread. Returns false if this needs the disk or would take long.
+    // Reads from the engine's memory on the caller's thread. Returns false if the read needs the disk, or if the value
+    // is longer than MaxCallerThreadBytes.
     private bool TryReadFromMemory(ColumnFamily family, string key, out Entry? entry)
     {
         byte[] rented = ArrayPool<byte>.Shared.Rent(Encoding.UTF8.GetMaxByteCount(key.Length));
@@ -400,8 +403,9 @@ internal sealed class EntryReader : IDisposable
         return OfferToCache(family, entry, generation);
     }
 
-    // Offers the entry to the cache, unless it is local-only, and returns it. `generation` is the key's generation from
-    // before the read. The cache refuses the entry if a write has raised the generation since.
+    // Offers a replicated entry to the cache; local-only entries are not cached. Returns `entry` unchanged.
+    // `generation` is the result of EntryCache.GenerationOf from before the read. The cache refuses the entry if a
+    // write has raised the key's generation in the meantime.
     private Entry? OfferToCache(ColumnFamily family, Entry? entry, int generation)
     {
         if (entry is not null && family == ColumnFamily.Entries)

@@ -5,10 +5,10 @@ using Diststore.Storage.Bindings;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Reads entries from their rows in RocksDB (the engine). A short value is in the entry's row. A long one has a row in
-/// another column family, so that listings need not read it. The entry's row then yields only the <em>head</em>, the
-/// entry without its value. One atomic write stores both rows, and the value's row names the version that it belongs
-/// to.
+/// Reads entries from their rows in RocksDB (the engine). A short value is in the entry's row. A long value has a row
+/// of its own in another column family, so that listings need not read long values. The entry's row then yields only
+/// the <em>head</em>, the entry without its value. One atomic write stores both rows, and the value's row also has the
+/// entry's version.
 /// </summary>
 internal sealed class EntryRows(Engine engine)
 {
@@ -20,7 +20,8 @@ internal sealed class EntryRows(Engine engine)
             return entry;
         }
 
-        // A write replaced the entry between the reads of its row and its value. That cannot happen in a snapshot.
+        // A write replaced the entry after the entry's row was read and before the value's row was read. So read both
+        // rows again, from one snapshot.
         using Snapshot snapshot = engine.Snapshot();
         return Read(key, encodedKey, new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot));
     }
@@ -48,7 +49,10 @@ internal sealed class EntryRows(Engine engine)
         return ReadWithValue(stored.Head!, encodedKey, options) ?? throw MissingValue(key);
     }
 
-    /// <summary>Reads an entry from memory. Returns false if this needs the disk or if the value is too long.</summary>
+    /// <summary>
+    /// Reads an entry from memory. Returns false if the read needs the disk, or if the value is longer than
+    /// <paramref name="maxValueBytes"/>.
+    /// </summary>
     public bool TryReadFromMemory(
         ColumnFamily family,
         string key,
@@ -72,7 +76,8 @@ internal sealed class EntryRows(Engine engine)
             return isRowRead;
         }
 
-        // For a local-only entry, a head means that its row was too long.
+        // Any other family than Entries has local-only entries. There, ReadEntryOrHead returns a head only if the row
+        // is longer than `maxValueBytes`.
         if (family != ColumnFamily.Entries || head.ValueBytes > maxValueBytes)
         {
             return false;

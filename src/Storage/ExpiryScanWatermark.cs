@@ -1,21 +1,22 @@
 namespace Diststore.Storage;
 
 /// <summary>
-/// The time below which the expiry index has no rows. Scans for expired entries begin there. Otherwise they would step
-/// over deleted rows that RocksDB has not yet compacted. The writer lowers the watermark before its rows become
-/// visible. After a scan, the reader raises it to the first row that it found. It never raises it above a row that was
-/// written during the scan, because the scan's snapshot may lack that row. Thread-safe, for one scan at a time.
+/// The time below which the expiry index has no rows. <see cref="StoreScanner.ReadExpired"/> begins its scans at this
+/// watermark. Otherwise each scan would step over deleted rows that RocksDB has not yet compacted.
+/// <see cref="StoreWriter"/> lowers the watermark before new rows become visible. A finished scan raises the watermark
+/// to the time of the first row found. But the watermark never passes a row that was written during the scan, because
+/// the scan's snapshot may lack that row. Thread-safe, for one scan at a time.
 /// </summary>
 internal sealed class ExpiryScanWatermark
 {
     private readonly Lock _lock = new();
-    private long _watermarkTicks = long.MinValue; // guarded by _lock, like the next two
-    private long _earliestBeingWritten = long.MaxValue; // expiry ticks in the batch that is being written
-    private long _earliestPossiblyMissed = long.MaxValue; // expiry ticks that the current scan may not see
+    private long _watermarkTicks = long.MinValue; // all three fields are guarded by _lock
+    private long _earliestBeingWritten = long.MaxValue; // the earliest expiry ticks of the batch in progress
+    private long _earliestPossiblyMissed = long.MaxValue; // the earliest expiry ticks that the scan may not see
 
     /// <summary>
-    /// Lowers the watermark for a batch that is about to be written, and whose earliest expiry time is
-    /// <paramref name="ticks"/> (UTC). Writer thread only.
+    /// Lowers the watermark before a batch is written. <paramref name="ticks"/> is the earliest expiry time in the
+    /// batch (UTC). Writer thread only.
     /// </summary>
     public void Lower(long ticks)
     {

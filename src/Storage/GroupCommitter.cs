@@ -13,21 +13,22 @@ internal enum CompletionPoint
     Fsynced = 0,
 
     /// <summary>
-    /// As soon as it is written, without an fsync. For writes that a crash may undo. All earlier <see cref="Fsynced"/>
-    /// operations are on disk by then. A crash cuts off only the end of the WAL, so it undoes none of those.
+    /// As soon as the operation is written, without an fsync. For writes that a crash is allowed to undo. A crash
+    /// cannot undo the earlier <see cref="Fsynced"/> operations, because they are fsynced before this operation runs.
     /// </summary>
     Written = 1,
 }
 
 /// <summary>
-/// Group commit. One thread runs the operations in order, and writes one atomic RocksDB batch for each. It fsyncs the
-/// write-ahead log (WAL) once for all consecutive operations that need it. The same thread then completes them, and may
-/// also run the node's code that waits for them (<see cref="NodeScheduler.LendThread"/>). So a single write wakes only
-/// this thread, and no other one to fsync or to continue the caller.
+/// Group commit. One thread runs the operations in order, and writes one atomic RocksDB batch for each. Consecutive
+/// operations that need an fsync of the write-ahead log (WAL) share one fsync. The same thread then completes these
+/// operations, and may also run their callers' continuations (<see cref="NodeScheduler.LendThread"/>). So a single
+/// write wakes only one thread.
 /// </summary>
 internal sealed class GroupCommitter : IDisposable
 {
-    // The most operations that share one fsync. Without a limit, the first would wait as long as others keep coming.
+    // The most operations that share one fsync. Without a limit, the first operation would wait as long as further ones
+    // keep coming.
     private const int MaxOperationsPerFsync = 256;
 
     private readonly StoreWriter _writer;
@@ -37,8 +38,8 @@ internal sealed class GroupCommitter : IDisposable
     private readonly TimeProvider _time;
     private readonly Thread _thread;
 
-    // Guarded by itself. Monitor.Wait does not spin, so an idle thread uses no CPU. Each caller waits for its result,
-    // and the project Core limits the number of callers, so the queue needs no limit.
+    // The queue also serves as the lock. Monitor.Wait does not spin, so an idle thread uses no CPU. Each caller waits
+    // for its result, and the number of callers is bounded, so the queue needs no limit.
     private readonly Queue<Operation> _queue = new();
     private bool _isClosed; // guarded by _queue
 
@@ -180,12 +181,12 @@ internal sealed class GroupCommitter : IDisposable
     }
 
     // The engine's sequence changes if the operation wrote something. An operation that wrote nothing still waits if
-    // earlier ones await their fsync, because its result may depend on them.
+    // earlier operations await their fsync, because its result may depend on their writes.
     private bool MustWaitForFsync(long sequenceBefore) =>
         _awaitingFsync.Count > 0 || _engine.Sequence != sequenceBefore;
 
-    // Returns the failure for the callers, and makes sure that the store accepts no more writes. The engine stopped
-    // writing when it created a StoreFailedException. For any other exception, Engine.Fail does that now.
+    // Returns the failure for the callers, and makes sure that the store accepts no more writes. A StoreFailedException
+    // means that Engine.Fail has already stopped all writes. For any other exception, this method calls Engine.Fail.
     private StoreFailedException FailStore(Exception exception, string action)
     {
         if (exception is StoreFailedException failure)
@@ -247,10 +248,10 @@ internal sealed class GroupCommitter : IDisposable
 
         /// <summary>
         /// Completes the task with the operation's result. If that result is a <see cref="StoreState"/>, the caller
-        /// gets <paramref name="published"/> instead. That is the committer's current state, which also includes the
-        /// later operations that shared the fsync.
+        /// gets <paramref name="currentState"/> instead. That newer state also includes the later operations that
+        /// shared the fsync.
         /// </summary>
-        public abstract void Complete(StoreState published);
+        public abstract void Complete(StoreState currentState);
 
         public abstract void Fail(Exception failure);
     }
@@ -264,8 +265,8 @@ internal sealed class GroupCommitter : IDisposable
 
         public override void Run(StoreWriter writer) => _result = run(writer);
 
-        public override void Complete(StoreState published) =>
-            _source.TrySetResult(published is T state ? state : _result);
+        public override void Complete(StoreState currentState) =>
+            _source.TrySetResult(currentState is T state ? state : _result);
 
         public override void Fail(Exception failure) => _source.TrySetException(failure);
     }

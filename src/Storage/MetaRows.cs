@@ -7,17 +7,18 @@ namespace Diststore.Storage;
 
 /// <summary>
 /// The rows of the column family <see cref="ColumnFamily.Meta"/>: the store's identity and state. Each write to the
-/// store includes the short summary row, which has the positions and counts. The other rows are written when they
-/// change, and again by <see cref="WriteAll"/>.
+/// store includes the short summary row, which has the positions and counts. Each other row is written only when it
+/// changes, or by <see cref="WriteAll"/>.
 /// </summary>
 internal static class MetaRows
 {
-    /// <summary>Increase this if a row changes. A store of another format does not open.</summary>
+    /// <summary>Increase this if the layout of any row changes. A store of another format does not open.</summary>
     public const int Format = 5;
 
-    // The keys of the rows. They are part of the format on disk, so some differ from the names of these properties.
-    // Identity has the format, the cluster's name and the store's id. Candidate is the learner that the primary has
-    // asked to add to the in-sync set. Cursor and SyncedThrough are the progress of a learner's unfinished sync.
+    // The keys of the rows. The strings are part of the format on disk and must not change, even where they differ from
+    // the names of the properties. The row Identity has the format number, the cluster's name and the store's id.
+    // Candidate is the learner that the primary has asked to add to the in-sync set. Cursor and SyncedThrough are the
+    // progress of a learner's unfinished sync.
     public static ReadOnlySpan<byte> Identity => "identity"u8;
 
     public static ReadOnlySpan<byte> Summary => "point"u8;
@@ -59,8 +60,8 @@ internal static class MetaRows
     }
 
     /// <summary>
-    /// Writes the summary, and the rows in which the two states differ; all rows of the state if <paramref name="old"/>
-    /// is null. <paramref name="row"/> is only a buffer.
+    /// Writes the summary, and the rows in which the two states differ. If <paramref name="old"/> is null, writes all
+    /// rows except the identity. <paramref name="row"/> is only a buffer.
     /// </summary>
     public static void Write(RowWriter row, Put put, StoreState? old, StoreState state)
     {
@@ -178,8 +179,8 @@ internal static class MetaRows
     {
         var reader = new RowReader(row);
 
-        // The members are in the order of the row's fields. The last field is left to ReadLogEnd, because
-        // StoreState.Last is computed from the pending batches.
+        // The members are in the order of the row's fields. The last field, the end of the log, is not read here,
+        // because StoreState.Last is computed from the pending batches. ReadLogEnd reads that field.
         return StoreState.Empty with
         {
             Applied = reader.Position(),
@@ -199,8 +200,8 @@ internal static class MetaRows
     }
 
     /// <summary>
-    /// Returns the end of the replicated log as a summary row records it. If the store's pending batches end earlier,
-    /// some of them are lost.
+    /// Returns the end of the replicated log as a summary row records it. If the store's pending batches end before
+    /// this position, the store has lost batches.
     /// </summary>
     public static LogPosition ReadLogEnd(ReadOnlySpan<byte> summary)
     {
@@ -237,7 +238,7 @@ internal static class MetaRows
         return new EpochHistory(ImmutableArray.Create(starts));
     }
 
-    // An empty row means no view. The cluster identity has a row of its own.
+    // An empty row means no view. The view's ClusterIdentity is not written here, because it has a row of its own.
     private static void WriteView(RowWriter row, MasterView? view)
     {
         if (view is not null)
@@ -333,7 +334,8 @@ internal static class MetaRows
         return new SyncCursor(After: reader.Text(), firstSequence);
     }
 
-    // Writes nothing for null. The caller records by a flag whether a master that is optional follows.
+    // Writes nothing for null. If `master` can be null, the caller first writes a flag that says whether a master
+    // follows.
     private static void WriteMaster(RowWriter row, MasterId? master)
     {
         if (master is not null)

@@ -15,7 +15,8 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     private readonly QuarantineReaders _readers = new(options.TimeProvider);
 
     // Admits one read at a time to _readers. A damaged store can take minutes to open, and _readers holds a lock
-    // meanwhile. Further reads wait here asynchronously, instead of each blocking a thread on that lock.
+    // meanwhile. Further reads wait asynchronously for this semaphore, so they do not block threads on the lock of
+    // _readers.
     private readonly SemaphoreSlim _readGate = new(1);
     private volatile IReadOnlyList<QuarantinedStore> _cachedStores = [];
 
@@ -35,7 +36,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
-                // The folder is being removed. The next call reads it again.
+                // A store's folder is being removed. The next call lists the folders again.
             }
 
             return _cachedStores;
@@ -45,7 +46,9 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     /// <summary>The folder of all quarantined stores.</summary>
     public string Path { get; } = System.IO.Path.Combine(options.Path, QuarantineFolders.FolderName);
 
-    /// <summary>True if the store in the data directory is quarantined when it is opened the next time.</summary>
+    /// <summary>
+    /// True if the next <see cref="RocksStore.Open"/> will move the store in the data directory into quarantine.
+    /// </summary>
     public bool IsMarked => _folders.IsMarked;
 
     /// <summary>Returns the folder of a quarantined store.</summary>
@@ -69,8 +72,8 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     }
 
     /// <summary>
-    /// Marks the damaged store in the data directory for quarantine. Reads its id and state for the description, as far
-    /// as possible. <paramref name="text"/> is the reason, as a sentence without a full stop.
+    /// Marks the damaged store in the data directory for quarantine. Reads the store's id and state for the
+    /// description, as far as possible. <paramref name="text"/> is the reason, as a sentence without a full stop.
     /// </summary>
     public void MarkDamagedForQuarantine(string text)
     {
@@ -176,19 +179,19 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
             );
         }
 
-        // The attempt is recorded last. If the process ends earlier, the description does not show it, and the repair
-        // runs again.
+        // The attempt is recorded last. If the process ends before this line, the description shows no new attempt, and
+        // the repair runs again.
         UpdateDescription(damaged with { Repair = attempt });
         return (attempt, replacesStore);
     }
 
     /// <summary>
-    /// Copies the local-only entries of newly quarantined stores into <paramref name="to"/>, as far as they can be
-    /// read, because no other node has them. Then deletes each store that was only replaced by a repaired or restored
-    /// one. If the copying is interrupted, the next call repeats it.
+    /// Copies the readable local-only entries of newly quarantined stores into <paramref name="to"/>, because no other
+    /// node has these entries. Then deletes each of these stores whose reason is
+    /// <see cref="QuarantineReason.Replaced"/>. After an interruption, the next call copies the entries again.
     /// </summary>
     /// <returns>The number of copied entries.</returns>
-    /// <exception cref="StoreFailedException">The store accepts no writes.</exception>
+    /// <exception cref="StoreFailedException"><paramref name="to"/> accepts no writes.</exception>
     public int CopyLocalEntries(RocksStore to)
     {
         ArgumentNullException.ThrowIfNull(to);
@@ -355,7 +358,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
 
     /// <summary>The content of <c>kept.json</c>.</summary>
     /// <param name="Store">The quarantined store.</param>
-    /// <param name="HasLocalEntries">True if its local-only entries still have to be copied.</param>
+    /// <param name="HasLocalEntries">True if the store's local-only entries still have to be copied.</param>
     private sealed record Description(QuarantinedStore Store, bool HasLocalEntries);
 
     private sealed class ReasonConverter() : JsonStringEnumConverter<QuarantineReason>(JsonNamingPolicy.KebabCaseLower);

@@ -6,8 +6,8 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Reads versions from quarantined stores. Opens them when they are needed, and closes them when they are idle.
-/// Thread-safe.
+/// Reads versions from quarantined stores. Opens a store at its first read, and closes all stores after
+/// <see cref="IdleLimit"/> without reads. Thread-safe.
 /// </summary>
 internal sealed class QuarantineReaders : IDisposable
 {
@@ -15,7 +15,7 @@ internal sealed class QuarantineReaders : IDisposable
     private const int MaxIndexPageRows = BatchLimits.MaxRequests; // a page is one reply to another node
     private static readonly TimeSpan IdleLimit = TimeSpan.FromSeconds(30);
 
-    private readonly Lock _lock = new(); // also held while a store is opened, because opening can change its files
+    private readonly Lock _lock = new(); // also held while a store is opened, because opening can change files
 
     // The open stores by folder. A store that cannot be opened is null. Guarded by _lock.
     private readonly Dictionary<string, DamagedStore?> _openStores = new(StringComparer.Ordinal);
@@ -24,7 +24,7 @@ internal sealed class QuarantineReaders : IDisposable
     public QuarantineReaders(TimeProvider time) =>
         _idleTimer = time.CreateTimer(_ => Close(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
 
-    /// <summary>Opens a store for the caller alone, who disposes it. <see cref="Close"/> does not close it.</summary>
+    /// <summary>Opens a store that the caller must dispose. <see cref="Close"/> does not close that store.</summary>
     /// <exception cref="RocksDbException">Nothing can be read.</exception>
     public DamagedStore Open(string folder)
     {
@@ -34,7 +34,9 @@ internal sealed class QuarantineReaders : IDisposable
         }
     }
 
-    /// <summary>Returns this version from the first store that has it, or <see langword="null"/>.</summary>
+    /// <summary>
+    /// Returns the wanted version of a key from the first store that has that version, or <see langword="null"/>.
+    /// </summary>
     public Entry? Read(IEnumerable<string> folders, KeyVersion wanted)
     {
         lock (_lock)

@@ -1,19 +1,19 @@
 namespace Diststore.Storage;
 
 /// <summary>
-/// Dedicated threads for reads that may wait for the disk, so that these do not block the thread pool. Each kind of
-/// read has its own instance, so that a long scan does not delay the read of one key. The queue needs no limit:
-/// <see cref="SingleFlightReads"/> queues at most one read for each key, and the project Core limits how many callers
-/// run the other kinds of reads at once.
+/// Dedicated threads for reads that may wait for the disk, so that such reads do not block the thread pool. Each kind
+/// of read has its own instance of this class, so that a long scan does not delay the read of one key. The queue needs
+/// no limit: <see cref="SingleFlightReads"/> queues at most one read for each key, and the callers of <c>IStore</c>
+/// limit how many reads of the other kinds they start at once.
 /// </summary>
 internal sealed class ReadThreads : IDisposable
 {
-    private readonly Queue<Action> _queue = new(); // guarded by itself
+    private readonly Queue<Action> _queue = new(); // also serves as the lock
     private readonly Thread[] _threads;
     private bool _isClosed; // guarded by _queue
 
     /// <param name="name">Name of the threads.</param>
-    /// <param name="threads">Number of concurrent reads.</param>
+    /// <param name="threads">The number of threads, and so of concurrent reads.</param>
     public ReadThreads(string name, int threads)
     {
         _threads = [.. Enumerable.Range(0, threads).Select(_ => new Thread(Run) { IsBackground = true, Name = name })];

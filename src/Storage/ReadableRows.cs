@@ -4,11 +4,12 @@ namespace Diststore.Storage;
 
 /// <summary>
 /// Iterates over the rows of a column family of a damaged store, in key order. Begins at the key <c>from</c>, or at the
-/// first one. Skips the blocks of RocksDB's files that cannot be read.
+/// first key if <c>from</c> is null. Skips the blocks of RocksDB's files that cannot be read.
 /// </summary>
 internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from = null) : IDisposable
 {
-    // The search for a readable key tries keys that are up to this much longer than the last readable one.
+    // The search for a readable key tries keys that are up to this many bytes longer than the key at which the search
+    // starts.
     private const int MaxExtraKeyBytes = 16;
 
     // Bounds of the binary search, just outside the values of a byte.
@@ -62,12 +63,13 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
     public void Dispose() => _rows.Dispose();
 
     // Moves to the first readable row behind a damaged block. RocksDB does not say where that block ends. So this
-    // searches the lowest key to which a seek succeeds, with one binary search for each byte of that key. It can miss
-    // rows that lie between two unreadable blocks.
+    // method looks for the lowest key to which a seek succeeds, with one binary search for each byte of that key. The
+    // search can miss rows that lie between two unreadable blocks.
     private void SkipUnreadable()
     {
         // The search narrows the range between two keys: a seek to `unreadable` fails, and one to `readable` succeeds.
-        // It starts with the key of the last returned row plus a zero byte, which is the lowest key after that row.
+        // At first, `unreadable` is the lowest possible key after the last returned row: that row's key plus a zero
+        // byte.
         byte[] unreadable = _hasReadRow ? [.. _lastKey.Written, 0] : [];
         byte[]? readable = null;
         int maxLength = unreadable.Length + MaxExtraKeyBytes;
@@ -76,8 +78,8 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
             byte[] candidate = new byte[index + 1];
             unreadable.AsSpan(0, index).CopyTo(candidate);
 
-            // The candidate begins like `unreadable`, and the search varies its last byte. With `low` as that byte a
-            // seek fails, and with `high` it succeeds.
+            // The candidate begins like `unreadable`, and the search varies the candidate's last byte. A seek fails if
+            // that byte is `low`, and succeeds if that byte is `high`.
             int initialLow = index < unreadable.Length ? unreadable[index] : BelowAllBytes;
             int low = initialLow;
             int high = AboveAllBytes;

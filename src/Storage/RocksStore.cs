@@ -15,7 +15,7 @@ namespace Diststore.Storage;
 /// Implements <see cref="IStore"/> on RocksDB (the engine). One thread writes and fsyncs, see
 /// <see cref="GroupCommitter"/>. Reads run on the caller's thread if the data is in memory, otherwise on
 /// <see cref="ReadThreads"/>. After a failed write or detected damage, the store accepts no more writes until it is
-/// reopened. The store is also its own <see cref="IQuarantine"/>, and passes those calls on to <c>_quarantine</c>.
+/// reopened. This class also implements <see cref="IQuarantine"/>, by passing each call on to <c>_quarantine</c>.
 /// </summary>
 public sealed partial class RocksStore : IStore, IQuarantine
 {
@@ -52,15 +52,15 @@ public sealed partial class RocksStore : IStore, IQuarantine
         _engine = new Engine(db, OnFailed);
         var cache = new EntryCache(options.EntryCacheBytes);
         _instruments = new StorageInstruments(options.NodeName, options.Path, options.TimeProvider);
-        var entries = new EntryRows(_engine);
-        var expiries = new ExpiryScanWatermark();
-        _reader = new EntryReader(_engine, entries, cache, () => State, options.NodeName);
+        var entryRows = new EntryRows(_engine);
+        var expiryWatermark = new ExpiryScanWatermark();
+        _reader = new EntryReader(_engine, entryRows, cache, () => State, options.NodeName);
         _snapshots = new ScanSnapshots<Snapshot>(options.TimeProvider, static snapshot => snapshot.Dispose());
-        _scanner = new StoreScanner(_engine, entries, expiries, _snapshots);
+        _scanner = new StoreScanner(_engine, entryRows, expiryWatermark, _snapshots);
         _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);
         _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
-        _backup = new StoreBackup(_engine, entries, _listingScans, options.ClusterId);
-        _writer = new StoreWriter(_engine, cache, directory, _instruments, options, expiries, opened);
+        _backup = new StoreBackup(_engine, entryRows, _listingScans, options.ClusterId);
+        _writer = new StoreWriter(_engine, cache, directory, _instruments, options, expiryWatermark, opened);
         _committer = new GroupCommitter(
             _writer,
             _engine,
@@ -81,7 +81,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// <summary>The reason why this store accepts no more writes, or <see langword="null"/>. Thread-safe.</summary>
     public StoreFailedException? Failure => _engine.Failure;
 
-    /// <summary>True if this store is quarantined when it is opened the next time.</summary>
+    /// <summary>True if the next <see cref="Open"/> will move this store into quarantine.</summary>
     public bool IsMarkedForQuarantine => _quarantine.IsMarked;
 
     /// <inheritdoc/>
@@ -161,7 +161,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// another node holds the data.
     /// </summary>
     /// <exception cref="StoreOpenException">
-    /// A node is running on the folder, or it has other files and no store.
+    /// A node is running on the folder, or the folder has foreign files and no store.
     /// </exception>
     public static void Wipe(string path)
     {
@@ -173,9 +173,9 @@ public sealed partial class RocksStore : IStore, IQuarantine
         });
     }
 
-    /// <summary>Returns true if a stopped node has a store in a folder. Changes nothing.</summary>
+    /// <summary>Returns true if the data directory of a stopped node contains a store. Changes nothing.</summary>
     /// <exception cref="StoreOpenException">
-    /// A node is running on the folder, or it has other files and no store.
+    /// A node is running on the folder, or the folder has foreign files and no store.
     /// </exception>
     public static bool Exists(string path)
     {
@@ -192,8 +192,8 @@ public sealed partial class RocksStore : IStore, IQuarantine
     }
 
     /// <summary>
-    /// Makes the store in a folder the first one of a new cluster. All entries stay, also the local-only ones. Root
-    /// works with the permissions of the folder's owner.
+    /// Turns the store in a folder into the first store of a new cluster. All entries stay, also the local-only ones.
+    /// Root works with the permissions of the folder's owner.
     /// </summary>
     /// <returns>The store that the cluster begins with.</returns>
     /// <exception cref="StoreOpenException">There is no store, or it cannot be opened.</exception>
@@ -211,8 +211,8 @@ public sealed partial class RocksStore : IStore, IQuarantine
             RocksStore store = Open(options);
             try
             {
-                // The random id is the new cluster's identity. This blocks, because the owner's permissions apply only
-                // to this thread.
+                // The random id is the new cluster's identity. The call blocks instead of awaiting, because
+                // OwnerImpersonation gives the owner's permissions only to this thread.
                 store.ForgetViewAsync(store.State.HighestEpoch, Guid.NewGuid()).AsTask().GetAwaiter().GetResult();
                 return new NewClusterStore(store.Id, store.State);
             }
@@ -234,11 +234,11 @@ public sealed partial class RocksStore : IStore, IQuarantine
 
     /// <summary>
     /// Replaces the store in a folder with a new one from a backup. The new store has its own id and history and no
-    /// view. Its highest epoch is far beyond the backup's, so that no version is used twice. The old store stays in
-    /// place until the new one is complete. The next start copies the old store's local-only entries into the new one.
-    /// Root works with the permissions of the folder's owner, who also owns the new files.
+    /// view. The new store's highest epoch is far above the backup's, so that no version is used twice. The old store
+    /// stays in place until the new store is complete. The next start copies the old store's local-only entries into
+    /// the new store. Root works with the permissions of the folder's owner, who also owns the new files.
     /// </summary>
-    /// <param name="file">The backup. It is read twice, so it must be seekable.</param>
+    /// <param name="file">The backup. The stream is read twice, so it must be seekable.</param>
     /// <param name="options">The folder and the cluster.</param>
     /// <exception cref="StoreOpenException">The backup or the folder cannot be used. The old store stays.</exception>
     public static BackupInfo Restore(Stream file, RocksStoreOptions options)
@@ -315,7 +315,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     }
 
     /// <inheritdoc/>
-    /// <remarks>Only the last page is fsynced. This covers the earlier pages too.</remarks>
+    /// <remarks>Only the last page is fsynced. That fsync covers the earlier pages too.</remarks>
     public ValueTask<bool> WriteChangesAsync(long epoch, ChangePage page)
     {
         ArgumentNullException.ThrowIfNull(page);
@@ -352,7 +352,9 @@ public sealed partial class RocksStore : IStore, IQuarantine
         _reader.ReadManyAsync(keys, maxBytes);
 
     /// <inheritdoc/>
-    /// <remarks>Does not use the threads of <see cref="ReadHeadsAsync"/>, for which writes wait.</remarks>
+    /// <remarks>
+    /// Does not use the threads of <see cref="ReadHeadsAsync"/>, so this read cannot delay the evaluation of writes.
+    /// </remarks>
     public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
         _reader.ReadSnapshotAsync(keys, maxBytes);
 
@@ -457,8 +459,8 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// </remarks>
     public async ValueTask<bool> PurgeIdempotencyRecordsAsync()
     {
-        // A learner's sync replaces rows, so the writer refuses the purge if one starts meanwhile. The number of syncs
-        // is read before State, so that the writer notices every sync that starts after State was read.
+        // A learner's sync replaces rows, so the writer refuses the purge if a sync starts during the scan. The number
+        // of syncs is read before State, so that the writer notices every sync that starts after State was read.
         long syncsBeforeScan = _writer.StartedLearnerSyncs;
         if (State.NextPurge is not { } purge)
         {
@@ -476,7 +478,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
             writer.PurgeIdempotencyRecords(purge, found, through, syncsBeforeScan)
         );
 
-        // True means that more may be left: the writer refused this purge, or another one is due.
+        // Returns true if the caller should call again: the writer refused this purge, or another purge is due.
         return !isWritten || State.NextPurge is not null;
     }
 
@@ -486,7 +488,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
 
     /// <summary>
     /// Streams a snapshot of the applied entries and tombstones, without blocking writes. Local-only entries and
-    /// pending batches are left out. If this fails, the incomplete file cannot be restored.
+    /// pending batches are left out. If the backup fails, the incomplete file cannot be restored.
     /// </summary>
     /// <exception cref="InvalidOperationException">The store is empty, or a full sync is in progress.</exception>
     /// <exception cref="StoreFailedException">The store is damaged.</exception>

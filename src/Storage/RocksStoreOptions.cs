@@ -10,12 +10,11 @@ public sealed record RocksStoreOptions
     /// <summary>The data directory. It is created if necessary. Only one process at a time can open it.</summary>
     public required string Path { get; init; }
 
-    /// <summary>The cluster that the data belongs to. A store of another cluster does not open.</summary>
+    /// <summary>The name of the cluster that the data belongs to. A store of another cluster does not open.</summary>
     public required string ClusterId { get; init; }
 
     /// <summary>
-    /// The store's clock. For example, the retention of a tombstone that a learner receives by a sync counts from this
-    /// clock's time.
+    /// The store's clock. For example, it dates the tombstones that a learner receives in a sync.
     /// </summary>
     public required TimeProvider TimeProvider { get; init; }
 

@@ -9,8 +9,9 @@ namespace Diststore.Storage;
 
 /// <summary>
 /// Builds one atomic write to RocksDB (the engine): entries, and their rows in the indexes of changes, tombstones and
-/// expiries. It also sums up how the write changes the counts and the digest in the store's state. This is not a
-/// <see cref="Batch"/> of the replicated log; one of those is stored here as a pending row. Writer thread only.
+/// expiries. Also sums up how the write changes the counts and the digest in the store's state. "This batch" always
+/// means the RocksDB write. A <see cref="Batch"/> of the replicated log is something else, which
+/// <see cref="PutPending"/> stores as one row. Writer thread only.
 /// </summary>
 internal sealed class RowBatch : IDisposable
 {
@@ -19,8 +20,8 @@ internal sealed class RowBatch : IDisposable
     private readonly RowWriter _keyBuffer = new();
     private readonly RowWriter _rowBuffer = new();
 
-    // The new header of each key that this batch changes; null for a removed key. It is needed because the engine shows
-    // the changes only after the batch is written.
+    // The new header of each key that this batch changes; null for a removed key. The engine cannot supply these
+    // headers, because it shows the changes only after this batch is written.
     private readonly Dictionary<string, RowHeader?> _changedHeaders;
 
     // The amounts that this batch adds to the counts and to the digest in the store's state.
@@ -33,8 +34,8 @@ internal sealed class RowBatch : IDisposable
 
     /// <param name="engine">The engine that the batch is written to.</param>
     /// <param name="reusedHeaders">
-    /// A dictionary from <see cref="NewHeaderDictionary"/>, which this clears. Consecutive batches share one, because
-    /// it can grow large.
+    /// A dictionary from <see cref="NewHeaderDictionary"/>, which the constructor clears. Consecutive batches share one
+    /// dictionary, to avoid allocating a large one for each batch.
     /// </param>
     public RowBatch(Engine engine, Dictionary<string, RowHeader?> reusedHeaders)
     {
@@ -43,7 +44,7 @@ internal sealed class RowBatch : IDisposable
         _changedHeaders.Clear();
     }
 
-    /// <summary>Creates the dictionary in which a batch notes the headers of the keys that it changes.</summary>
+    /// <summary>Creates the dictionary in which a batch notes the headers of the changed keys.</summary>
     public static Dictionary<string, RowHeader?> NewHeaderDictionary() => new(StringComparer.Ordinal);
 
     /// <summary>The total size in bytes of the keys and rows that were added so far.</summary>
@@ -60,7 +61,8 @@ internal sealed class RowBatch : IDisposable
     public bool IsEmpty => Bytes == 0;
 
     /// <summary>
-    /// Returns <paramref name="next"/> with the counts of <paramref name="old"/> plus the changes of this batch.
+    /// Returns a copy of <paramref name="next"/> with new counts and a new digest. Each new value is the value in
+    /// <paramref name="old"/> plus the change that this batch makes.
     /// </summary>
     public StoreState WithCounts(StoreState next, StoreState old) =>
         next with
@@ -79,18 +81,19 @@ internal sealed class RowBatch : IDisposable
     /// <summary>Replaces the entry of a key. Does not compare versions.</summary>
     /// <param name="entry">The new entry.</param>
     /// <param name="orderedAt">For a tombstone, the time from which its retention counts.</param>
-    /// <param name="existing">The key's present row, if the caller knows it. Otherwise this reads it.</param>
+    /// <param name="existing">The key's present row. If the caller passes none, this method reads the row.</param>
     public void Put(Entry entry, DateTimeOffset orderedAt, ExistingRow existing = default)
     {
         bool hasSeparateValue = RowFormat.HasSeparateValue(entry);
 
-        // If the new value has a row of its own, that row overwrites the old one, which then needs no deletion.
+        // If the new value has a row of its own, that row overwrites the row of the old value. So the old row needs no
+        // deletion.
         RemoveOldRowsAndCounts(entry.Key, existing, keepValueRow: hasSeparateValue);
         long orderedAtTicks = orderedAt.UtcTicks;
         _keyBuffer.Clear().Tail(entry.Key);
         long hash = entry.IsTombstone ? 0 : EntryHash.Of(_keyBuffer.Written, entry);
 
-        // One field of the entry row, the mark, holds the time of a tombstone or the hash of a value.
+        // One field of the entry row, the mark, holds the time of a tombstone or the hash of any other entry.
         long mark = entry.IsTombstone ? orderedAtTicks : hash;
         Put(
             ColumnFamily.Entries,
@@ -141,7 +144,9 @@ internal sealed class RowBatch : IDisposable
         _changedHeaders[key] = null;
     }
 
-    /// <summary>Returns the header of a key's row after this batch, or <see langword="null"/>.</summary>
+    /// <summary>
+    /// Returns the header that a key will have once this batch is written; null if the key will have no row.
+    /// </summary>
     public RowHeader? Find(string key) => FindExisting(key, ExistingRow.Unknown);
 
     /// <summary>Stores a batch of the replicated log that is persisted but not yet applied.</summary>
@@ -199,8 +204,8 @@ internal sealed class RowBatch : IDisposable
         Array.Sort(sequences, keys, 0, count);
         for (int i = 0; i < count; i++)
         {
-            // The index row of an internal key holds the size of its key and value. So a purge of idempotency records
-            // can lower the counts without reading the records.
+            // For an internal key, the index row holds the size of the entry's key and value. So a purge of idempotency
+            // records can lower the counts without reading the records.
             ReadOnlySpan<byte> size = [];
             if (InternalKeys.IsInternal(keys[i]))
             {
@@ -243,7 +248,8 @@ internal sealed class RowBatch : IDisposable
     }
 
     // `sign` is 1 for an entry that is added, and -1 for one that is removed. Internal rows are not counted as entries.
-    // Among them, short-lived and other idempotency records have counts of their own.
+    // Two kinds of internal rows have counts of their own: short-lived idempotency records, and all other idempotency
+    // records.
     private void AddToCounts(string key, int sign, long liveBytes, long hash)
     {
         if (InternalKeys.IsShortIdempotencyRecord(key))
@@ -297,7 +303,9 @@ internal sealed class RowBatch : IDisposable
     }
 }
 
-/// <summary>The existing row of a key, as far as the caller knows it: not read, none, or its header.</summary>
+/// <summary>
+/// The caller's knowledge of a key's present row: nothing, that there is no row, or the row's header.
+/// </summary>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct ExistingRow(bool IsKnown, RowHeader? Header)
 {
@@ -307,5 +315,6 @@ internal readonly record struct ExistingRow(bool IsKnown, RowHeader? Header)
     /// <summary>The caller knows that the key has no row.</summary>
     public static ExistingRow None => new(IsKnown: true, Header: null);
 
+    /// <summary>The caller knows that the key has a row with this header.</summary>
     public static ExistingRow Entry(RowHeader header) => new(IsKnown: true, header);
 }

@@ -8,9 +8,9 @@ using Diststore.Storage.Bindings;
 namespace Diststore.Storage;
 
 /// <summary>
-/// The bookkeeping fields of an entry row, called its header. A writer needs them to remove the entry's index rows and
-/// to lower the store's counts. (An <see cref="EntryHead"/> is different: it is the entry without its value, for
-/// readers.)
+/// The bookkeeping fields of an entry row, called its header. A writer needs these fields to remove the entry's index
+/// rows and to lower the store's counts. (An <see cref="EntryHead"/> is something else: the entry without its value,
+/// for readers.)
 /// </summary>
 /// <param name="Version">The version. Its sequence is in the change index.</param>
 /// <param name="TombstoneTicks">UTC ticks from which a tombstone's retention counts; null for a value.</param>
@@ -39,12 +39,12 @@ internal readonly record struct EntryOrHead(Entry? Entry, EntryHead? Head);
 /// a number with two uses. In a tombstone it is the time in UTC ticks from which its retention counts. In any other
 /// entry it is the <see cref="EntryHash"/>.</item>
 /// <item>values, for entries with flag 4: key → version, value</item>
-/// <item>changes: sequence, key → empty; for an internal row, the size of its key and value in bytes</item>
+/// <item>changes: sequence, key → empty; for an internal key, the size of the entry's key and value in bytes</item>
 /// <item>tombstones: the tombstone's mark, sequence, key → empty</item>
 /// <item>expiries, for entries that expire and are not tombstones: expiry time in ticks, key → empty</item>
 /// <item>pending: last sequence of a batch → the log position before the batch, the time at which the primary ordered
-/// it, and the number of its entries. For each entry follow its key, the length of its entry row, and that row. Its
-/// mark is 0, because marks are computed when the batch is applied.</item>
+/// the batch, and the number of entries. Then each entry follows as key, length of the entry row, and entry row. These
+/// entry rows have the mark 0, because marks are computed when the batch is applied.</item>
 /// </list>
 /// </summary>
 internal static class RowFormat
@@ -64,7 +64,7 @@ internal static class RowFormat
 
     public static byte[] EncodeKey(string key) => Encoding.UTF8.GetBytes(key);
 
-    public static string DecodeText(ReadOnlySpan<byte> key) => Encoding.UTF8.GetString(key);
+    public static string DecodeText(ReadOnlySpan<byte> utf8) => Encoding.UTF8.GetString(utf8);
 
     /// <summary>Returns the size of an entry's key and value in bytes; 0 for a tombstone.</summary>
     public static long LiveBytes(Entry entry) =>
@@ -149,8 +149,8 @@ internal static class RowFormat
     public static bool HasSeparateValue(ReadOnlySpan<byte> row) => (row[VersionBytes] & SeparateValueFlag) != 0;
 
     /// <summary>
-    /// Finds the value in the row of a separate value. Returns false if that belongs to another version than the entry
-    /// row.
+    /// Finds the value in <paramref name="valueRow"/>, the row of a separate value. Returns false if the two rows have
+    /// different versions.
     /// </summary>
     public static bool TryReadValue(
         ReadOnlySpan<byte> entryRow,
@@ -165,7 +165,7 @@ internal static class RowFormat
     /// <summary>Hashes the content of a row that is not a tombstone.</summary>
     /// <param name="key">The row's key.</param>
     /// <param name="row">The entry row.</param>
-    /// <param name="separateValue">The value if it has a row of its own.</param>
+    /// <param name="separateValue">The value, if the value has a row of its own. Otherwise ignored.</param>
     public static long Hash(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row, ReadOnlySpan<byte> separateValue)
     {
         var reader = new RowReader(row);

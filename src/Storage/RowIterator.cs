@@ -4,8 +4,8 @@ using Diststore.Storage.Bindings;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Iterates over rows in key order. The engine's iterator also ends at a damaged block, without an exception. Therefore
-/// this class checks for an error at the end.
+/// Iterates over rows in key order. RocksDB's iterator stops silently at a damaged block, as if no rows were left. So
+/// this class checks for an error whenever that iterator stops.
 /// </summary>
 internal sealed class RowIterator(Engine engine, Iterator rows) : IDisposable
 {

@@ -5,8 +5,8 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Builds a row or the key of a row: each method appends one field. Numbers are big-endian, so that keys that begin
-/// with a number sort by it.
+/// Builds a row or the key of a row: each method appends one field. Numbers are big-endian, so that the byte order of
+/// keys is the order of their leading numbers.
 /// </summary>
 internal sealed class RowWriter
 {

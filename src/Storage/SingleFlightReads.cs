@@ -8,7 +8,7 @@ namespace Diststore.Storage;
 /// </summary>
 internal sealed class SingleFlightReads(ReadThreads threads, Func<ColumnFamily, string, Entry?> read)
 {
-    private readonly Dictionary<(ColumnFamily, string), Task<Entry?>> _queuedReads = []; // guarded by itself
+    private readonly Dictionary<(ColumnFamily, string), Task<Entry?>> _queuedReads = []; // also serves as the lock
 
     public Task<Entry?> ReadAsync(ColumnFamily family, string key)
     {

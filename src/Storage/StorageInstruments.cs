@@ -22,9 +22,9 @@ internal sealed class StorageInstruments : IDisposable
     private readonly Counter<long> _writtenBytes;
     private readonly KeyValuePair<string, object?> _nodeTag;
     private readonly Lock _lock = new();
-    private readonly LatencyHistogram _fsyncLatencies = new(); // guarded by _lock, like the next two
-    private readonly DecayingWindow _window = new(TimeSpan.FromSeconds(10));
-    private long _windowAdvancedAt;
+    private readonly LatencyHistogram _fsyncLatencies = new(); // guarded by _lock
+    private readonly DecayingWindow _window = new(TimeSpan.FromSeconds(10)); // guarded by _lock
+    private long _windowAdvancedAt; // guarded by _lock
     private long _fsyncCount;
     private long _batchCount;
 
@@ -68,7 +68,7 @@ internal sealed class StorageInstruments : IDisposable
 
     /// <summary>
     /// The free space of the disk in bytes as last read, or <see langword="null"/>. Starts a new reading in the
-    /// background, at most once a second. It does not wait for that reading, because a disk may hang.
+    /// background, at most once a second. The getter does not wait for the new reading, because a disk may hang.
     /// </summary>
     public long? RecentFreeBytes
     {
@@ -132,7 +132,7 @@ internal sealed class StorageInstruments : IDisposable
         }
 
         // The free space and the size are read outside the lock. Otherwise a disk that hangs would block the writer
-        // thread, which takes the lock in OnLogSynced.
+        // thread, which takes the lock after each fsync.
         return new DiskStats(fsyncSeconds, CurrentFreeBytes, DiskSizeBytes);
     }
 
@@ -140,7 +140,7 @@ internal sealed class StorageInstruments : IDisposable
 
     private long RefreshFreeBytes() => Interlocked.Exchange(ref _lastFreeBytes, CurrentFreeBytes ?? Unknown);
 
-    // Lowers the weight of earlier fsyncs by the time that has passed, so that the percentile shows recent ones. The
+    // Lowers the weight of earlier fsyncs according to their age, so that the percentile reflects recent fsyncs. The
     // caller holds _lock.
     private void DecayOldLatencies()
     {

@@ -48,9 +48,9 @@ internal sealed class StoreBackup(Engine engine, EntryRows entryRows, ReadThread
     }
 
     /// <summary>
-    /// Builds a store from a backup beside the present one, and marks the present one as replaced. The next
-    /// <see cref="DataDirectory.Acquire"/> exchanges the two. The caller already acts as the owner of the data
-    /// directory, see <see cref="OwnerImpersonation"/>.
+    /// Builds a new store from a backup, in <see cref="QuarantineFolders.RepairedPath"/>. Marks the present store for
+    /// quarantine. The next <see cref="DataDirectory.Acquire"/> moves the new store into the data directory. The caller
+    /// must already act as the owner of the data directory, see <see cref="OwnerImpersonation"/>.
     /// </summary>
     public static BackupInfo RestoreAsOwner(Stream file, RocksStoreOptions options)
     {
@@ -73,7 +73,7 @@ internal sealed class StoreBackup(Engine engine, EntryRows entryRows, ReadThread
 
             file.Position = start;
 
-            // A restored store is built in the same folder as a repaired one.
+            // The folder RepairedPath serves both repairs and restores.
             BackupInfo restored = BuildStore(file, options with { Path = folders.RepairedPath });
             folders.MarkRepairedReady();
             if (directory.Files().Count > 0)
@@ -121,13 +121,13 @@ internal sealed class StoreBackup(Engine engine, EntryRows entryRows, ReadThread
         using var reader = new BackupFile.Reader(file);
         (string clusterId, StoreState state) = reader.ReadHead();
         using var builder = new StoreBuilder(options, directory);
-        while (reader.ReadEntry() is { } read)
+        while (reader.ReadEntry() is { } dated)
         {
-            builder.Put(read.Entry, read.OrderedAt, ExistingRow.None);
+            builder.Put(dated.Entry, dated.OrderedAt, ExistingRow.None);
         }
 
-        // The new store takes the digest from the backup's head, and does not compute it from the written entries. So
-        // if the backup lacked entries, the next scrub finds a different digest.
+        // The new store takes the digest from the backup's head, instead of computing a digest from the written
+        // entries. So if the backup lacked entries, the next scrub notices that they are missing.
         var storeId = Guid.NewGuid();
         var history = Guid.NewGuid();
 
@@ -158,8 +158,8 @@ internal sealed class StoreBackup(Engine engine, EntryRows entryRows, ReadThread
         return state;
     }
 
-    // Appends entries to the chunk until it is full, each as one row that includes its value. Returns true if the chunk
-    // is full, and false if it has appended the end of the backup's entries.
+    // Appends entries until the chunk is full. Each entry becomes one row that includes the value. Returns true if more
+    // entries may follow. After the last entry, appends the end marker and returns false.
     private bool FillChunk(RowIterator rows, RowWriter chunk, EngineReadOptions options)
     {
         ObjectDisposedException.ThrowIf(engine.IsClosing, typeof(RocksStore));

@@ -7,8 +7,8 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Writes a complete store into a folder that has none, for a restore or a repair. It writes the identity row (format,
-/// cluster and store id) last. A store without that row does not open, so an interrupted attempt is never used. Not
+/// Writes a complete store into a folder without a store, for a restore or a repair. The identity row (format, cluster
+/// and store id) is written last. A store without that row does not open, so an interrupted attempt is never used. Not
 /// thread-safe.
 /// </summary>
 internal sealed class StoreBuilder : IDisposable
@@ -35,9 +35,10 @@ internal sealed class StoreBuilder : IDisposable
     }
 
     /// <summary>
-    /// A state that has only the counts and the digest of all entries so far, including those that are not yet written.
+    /// The counts and the digest of all entries so far, including the entries in the unwritten batch. All other members
+    /// of this state are empty.
     /// </summary>
-    /// <remarks><c>old</c> supplies the counts. <c>next</c> supplies all other members, which stay empty.</remarks>
+    /// <remarks>The same state is passed twice: <c>old</c> for the counts, <c>next</c> for the empty members.</remarks>
     public StoreState CountsSoFar => _batch.WithCounts(next: _earlierCounts, old: _earlierCounts);
 
     /// <summary>Writes an entry.</summary>
@@ -62,8 +63,8 @@ internal sealed class StoreBuilder : IDisposable
     /// <summary>Completes the store.</summary>
     /// <param name="id">The id of the new store.</param>
     /// <param name="state">
-    /// The state of the new store. Its counts are replaced by those of the written entries. Its digest is not replaced,
-    /// so that a scrub detects missing entries.
+    /// The state of the new store. This method replaces the counts by those of the written entries. It keeps the given
+    /// digest, so that a later scrub detects missing entries.
     /// </param>
     public StoreState Finish(Guid id, StoreState state)
     {

@@ -12,8 +12,8 @@ internal sealed record OpenedStore(Guid Id, StoreState State);
 
 /// <summary>
 /// Opens a store in two steps. <see cref="CheckFolder"/> only reads, and checks that the store belongs to this cluster
-/// and is intact. <see cref="Open"/> opens it for writing, which changes its files: RocksDB (the engine) replays its
-/// write-ahead log into table files.
+/// and is intact. <see cref="Open"/> opens the store for writing. That step changes files, because RocksDB (the engine)
+/// replays the write-ahead log into table files.
 /// </summary>
 internal static class StoreOpening
 {
@@ -37,12 +37,12 @@ internal static class StoreOpening
             return true;
         }
 
-        // The watermark file records which sequence the engine had reached. It is 0 if nothing was recorded.
+        // The watermark file records which sequence RocksDB had reached. requiredSequence is 0 if nothing was recorded.
         (long requiredSequence, bool isManifestCut) = ReadWatermark(path, directory);
         bool mayBeNew = requiredSequence == 0 && !directory.HasMoreDataThanNewStore;
         if (mayBeNew && !HasAllFamilies(path))
         {
-            return true; // the process ended while it created the store
+            return true; // the creation of the store was interrupted
         }
 
         if (isManifestCut)
@@ -53,14 +53,14 @@ internal static class StoreOpening
             );
         }
 
-        using RocksDb db = OpenEngine(options, isReadOnly: true);
+        using RocksDb db = OpenDatabase(options, isReadOnly: true);
         long engineSequence = db.Sequence;
         byte[]? identityRow = ReadOrThrow(path, () => db.Get(ColumnFamily.Meta, MetaRows.Identity));
         if (identityRow is null)
         {
             if (engineSequence == 0 && mayBeNew)
             {
-                return true; // the process ended while it created the store, before its first write
+                return true; // the creation of the store was interrupted before the first write
             }
 
             throw Damaged(path, "its identity is missing, as after an interrupted restore");
@@ -100,7 +100,7 @@ internal static class StoreOpening
     /// <summary>Opens the store for writing, and creates it if it is new.</summary>
     public static (RocksDb Db, OpenedStore Opened) Open(RocksStoreOptions options, bool isNew)
     {
-        RocksDb db = OpenEngine(options, isReadOnly: false);
+        RocksDb db = OpenDatabase(options, isReadOnly: false);
         try
         {
             if (isNew)
@@ -159,7 +159,7 @@ internal static class StoreOpening
         return new OpenedStore(id, state with { Pending = pending.ToImmutable() });
     }
 
-    private static RocksDb OpenEngine(RocksStoreOptions options, bool isReadOnly)
+    private static RocksDb OpenDatabase(RocksStoreOptions options, bool isReadOnly)
     {
         try
         {
@@ -222,8 +222,8 @@ internal static class StoreOpening
         return new StoreOpenException(problem, $"the data directory {path} cannot be opened: {e.Message}", e);
     }
 
-    // The engine's message includes the path of the data directory, and a path can contain any text. So this compares
-    // only the start and the end of the message.
+    // RocksDB's message includes the path of the data directory, and a path can contain any text. So this method
+    // compares only the start and the end of the message.
     private static bool IsLocked(string message)
     {
         bool isLockedByOther =
@@ -233,7 +233,7 @@ internal static class StoreOpening
         return isLockedByOther || isLockedHere;
     }
 
-    // "No such file" counts as damage, because the engine reports a missing table file as an I/O error with that text.
+    // "No such file" counts as damage, because RocksDB reports a missing table file as an I/O error with that text.
     private static bool IsDamage(string message) =>
         message.StartsWith("Corruption", StringComparison.Ordinal)
         || message.StartsWith("Invalid argument", StringComparison.Ordinal)

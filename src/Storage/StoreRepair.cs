@@ -6,8 +6,9 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Builds an intact store from a damaged one and from what other nodes have. The change index of the damaged store has
-/// the current version of each key. Only exactly this version is taken from others, so deleted keys do not return.
+/// Builds an intact store from a damaged one and from the entries of other nodes. The change index of the damaged store
+/// names the current version of each key. The repair accepts only that version from other nodes, so deleted keys do not
+/// return.
 /// </summary>
 internal static class StoreRepair
 {
@@ -15,22 +16,24 @@ internal static class StoreRepair
 
     /// <summary>Writes the repaired store into a folder of its own.</summary>
     /// <param name="open">Opens the damaged store.</param>
-    /// <param name="options">The folder of the new store, and its options. An earlier attempt in it is deleted.</param>
+    /// <param name="options">
+    /// The options of the new store. Any earlier attempt in the store's folder is deleted.
+    /// </param>
     /// <param name="source">Supplies the versions that the damaged store lacks.</param>
-    /// <param name="missing">Receives the versions that no node has.</param>
+    /// <param name="onMissing">Receives the versions that no node has.</param>
     /// <param name="cancellationToken">Stops the repair.</param>
     /// <exception cref="StoreOpenException">Nothing can be read, or the new store cannot be written.</exception>
     public static async Task<RepairedStore> RunAsync(
         Func<DamagedStore> open,
         RocksStoreOptions options,
         IRepairSource source,
-        Action<KeyVersion> missing,
+        Action<KeyVersion> onMissing,
         CancellationToken cancellationToken = default
     )
     {
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(source);
-        ArgumentNullException.ThrowIfNull(missing);
+        ArgumentNullException.ThrowIfNull(onMissing);
         options.Check();
         try
         {
@@ -39,7 +42,7 @@ internal static class StoreRepair
             directory.Clear();
             using var builder = new StoreBuilder(options, directory);
             CopyReadable(damaged, builder, cancellationToken);
-            var search = new VersionSearch(damaged, builder, source, missing, options.TimeProvider.GetUtcNow());
+            var search = new VersionSearch(damaged, builder, source, onMissing, options.TimeProvider.GetUtcNow());
             await search.RunAsync(cancellationToken);
 
             RepairedStore DescribeResult() =>
@@ -74,19 +77,21 @@ internal static class StoreRepair
         while (rows.MoveNext())
         {
             cancellationToken.ThrowIfCancellationRequested();
-            if (damaged.ReadRow(rows.Key, rows.Row) is { } read)
+            if (damaged.ReadRow(rows.Key, rows.Row) is { } dated)
             {
-                builder.Put(read.Entry, read.OrderedAt, ExistingRow.None);
+                builder.Put(dated.Entry, dated.OrderedAt, ExistingRow.None);
             }
         }
     }
 
-    /// <summary>Compares the new store with the change index, and searches the versions that it lacks.</summary>
+    /// <summary>
+    /// Compares the new store with the damaged store's change index, and fetches the versions that the new store lacks.
+    /// </summary>
     private sealed class VersionSearch(
         DamagedStore damaged,
         StoreBuilder builder,
         IRepairSource source,
-        Action<KeyVersion> missing,
+        Action<KeyVersion> onMissing,
         DateTimeOffset now
     )
     {
@@ -112,9 +117,10 @@ internal static class StoreRepair
         }
 
         /// <summary>
-        /// Searches versions that are missing from the change index itself, because a part of RocksDB's write-ahead log
-        /// is lost. The rows of batches that were applied, and the change indexes of other nodes' damaged stores, may
-        /// list them. Afterwards, the caller compares digests to see whether any are still missing.
+        /// Looks for versions that the change index itself lacks, because a part of RocksDB's write-ahead log is lost.
+        /// Two places may still list such versions: <see cref="DamagedStore.AppliedBatches"/>, and the change indexes
+        /// of other nodes' damaged stores. Afterwards, <c>StoreState.Repaired</c> compares digests to see whether
+        /// entries are still missing.
         /// </summary>
         public async Task RecoverUnindexedVersionsAsync(CancellationToken cancellationToken)
         {
@@ -146,8 +152,8 @@ internal static class StoreRepair
             }
         }
 
-        // If the new store lacks this version, copies it from the damaged store or queues it for a request to other
-        // nodes.
+        // If the new store lacks the wanted version, copies that version from the damaged store. If the damaged store
+        // lacks the version too, queues a request to other nodes.
         private async Task EnsureVersionAsync(KeyVersion wanted)
         {
             long copiedSequence = builder.SequenceOf(wanted.Key);
@@ -159,7 +165,7 @@ internal static class StoreRepair
             if (copiedSequence > 0)
             {
                 // The new store has an older version of the key, which reappeared because the damaged store lost the
-                // newer row. It must not stay, even if no node has the wanted version.
+                // newer row. The older version must not stay, even if no node has the wanted version.
                 builder.Remove(wanted.Key);
             }
 
@@ -205,7 +211,7 @@ internal static class StoreRepair
             else
             {
                 FoundAll = false;
-                missing(version);
+                onMissing(version);
             }
         }
     }

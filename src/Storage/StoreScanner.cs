@@ -18,8 +18,8 @@ internal sealed class StoreScanner(
     ScanSnapshots<Snapshot> snapshots
 )
 {
-    // The most bytes of rows that one page reads. A limit in rows is not enough, because rows of local-only entries
-    // include long values.
+    // The most bytes that ScanLocalOnly and ScanHeads read for one page. A limit on the number of rows is not enough,
+    // because the row of a local-only entry includes the value, however long.
     private const int MaxScanBytes = 4 << 20;
 
     // Limits of one step of a search for old tombstones or expired idempotency records. One write operation then
@@ -66,7 +66,7 @@ internal sealed class StoreScanner(
         StoreState state = StateOf(snapshot);
         EngineReadOptions options = ScanOptions(snapshot);
 
-        // Do not fill the cache: a scan would evict entries that single reads need.
+        // Do not fill RocksDB's block cache: a scan would evict the blocks that reads of single keys need.
         using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot, fillCache: false);
         for (SeekPast(rows, scan.After, prefix); rows.IsValid; rows.Next())
         {
@@ -99,10 +99,10 @@ internal sealed class StoreScanner(
 
     public HeadPage ScanHeads(HeadScan scan)
     {
-        if (scan.Snapshot is { } id)
+        if (scan.Snapshot is { } snapshotId)
         {
-            // All pages of this listing share one snapshot. engine.Snapshot is the function that creates it.
-            return snapshots.Read(id, engine.Snapshot, shared => ScanHeads(scan, shared));
+            // All pages of this listing share one snapshot. Read calls engine.Snapshot to create it.
+            return snapshots.Read(snapshotId, engine.Snapshot, shared => ScanHeads(scan, shared));
         }
 
         using Snapshot snapshot = engine.Snapshot();
@@ -127,8 +127,8 @@ internal sealed class StoreScanner(
                 break;
             }
 
-            bool isFull = heads.Count >= scan.MaxKeys || (heads.Count > 0 && pageBytes >= scan.MaxBytes);
-            if (isFull || scannedRows >= HeadScan.MaxRows || readBytes >= MaxScanBytes)
+            bool isPageFull = heads.Count >= scan.MaxKeys || (heads.Count > 0 && pageBytes >= scan.MaxBytes);
+            if (isPageFull || scannedRows >= HeadScan.MaxRows || readBytes >= MaxScanBytes)
             {
                 return new HeadPage(heads.DrainToImmutable(), lastKey, state.Applied);
             }
@@ -158,7 +158,7 @@ internal sealed class StoreScanner(
         EngineReadOptions options = ScanOptions(snapshot);
         EpochHistory epochs = EpochsOf(options);
 
-        // Rows above the applied position belong to an unfinished sync.
+        // Rows above the applied position are left out, because they belong to a learner's unfinished sync.
         long appliedSequence = state.Applied.Sequence;
         using RowIterator rows = engine.Scan(ColumnFamily.Changes, snapshot, fillCache: false);
         for (SeekFirstChangeAfter(rows, since); since < appliedSequence && rows.IsValid; rows.Next())
@@ -269,7 +269,7 @@ internal sealed class StoreScanner(
                 EntryHead? head = engine.Get(
                     ColumnFamily.Entries,
                     indexKey.Rest,
-                    value => RowFormat.ReadEntryWithoutValue(key, value),
+                    row => RowFormat.ReadEntryWithoutValue(key, row),
                     options
                 );
                 if (head is null)
@@ -289,9 +289,9 @@ internal sealed class StoreScanner(
         }
     }
 
-    // Returns the oldest tombstones that were ordered before `orderedBefore` and whose sequence is below `keepFrom`. (A
-    // learner still needs the others.) Begins at the key `from` of the tombstone index. If a limit of the step is
-    // reached, also returns the key of the index at which the next step continues.
+    // Returns the oldest tombstones that were ordered before `orderedBefore` and whose sequence is below `keepFrom`. A
+    // learner still needs the tombstones from `keepFrom` on. The search begins at the key `from` of the tombstone
+    // index. If the step stops at MaxFoundRowsPerStep or MaxScannedRowsPerStep, `Next` is the `from` of the next step.
     public (List<AgedTombstone> Found, byte[]? Next) ReadTombstones(
         byte[]? from,
         DateTimeOffset orderedBefore,
@@ -326,7 +326,8 @@ internal sealed class StoreScanner(
         return (found, null);
     }
 
-    // Returns the expired idempotency records that `purge` has to remove, and the sequence up to which it has searched.
+    // Returns the expired idempotency records that `purge` has to remove, and the last sequence that this step has
+    // searched.
     public (List<ExpiredIdempotencyRow> Found, long Through) ReadExpiredIdempotencyRecords(IdempotencyPurge purge)
     {
         var found = new List<ExpiredIdempotencyRow>();
@@ -396,7 +397,7 @@ internal sealed class StoreScanner(
     private EpochHistory EpochsOf(EngineReadOptions options) =>
         engine.Get(ColumnFamily.Meta, MetaRows.Epochs, MetaRows.ReadEpochs, options) ?? EpochHistory.Empty;
 
-    // Reads the state from the snapshot, so that it is consistent with the page.
+    // Reads the state from the snapshot, so that the state is consistent with the page.
     private StoreState StateOf(Snapshot snapshot)
     {
         EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot);

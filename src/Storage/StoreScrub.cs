@@ -5,15 +5,17 @@ namespace Diststore.Storage;
 
 /// <summary>
 /// A pass over all rows on one snapshot. Reading a row verifies the checksum of its block. The content of each entry is
-/// hashed again, and compared with the hash in its row and with the digest in the store's state. One caller at a time.
+/// hashed again, and the result is compared with the hash in the entry's row. The sum of the hashes is compared with
+/// the digest in the store's state. One caller at a time.
 /// </summary>
 internal sealed class StoreScrub : IDisposable
 {
-    // Limits of one step. Scrubs share their threads with listings of keys, which must wait only a few milliseconds.
+    // Limits of one step. Scrubs share their threads with listings of keys, and must not delay a listing by more than a
+    // few milliseconds.
     private const int MaxStepRows = 4096;
     private const long MaxStepBytes = 1 << 20;
 
-    // The family of long values is left out, because each value is read together with its entry.
+    // The column family Values is left out, because FindValue reads each long value together with its entry.
     private static readonly ColumnFamily[] Families =
     [
         .. Enum.GetValues<ColumnFamily>().Where(static family => family != ColumnFamily.Values),
@@ -49,7 +51,7 @@ internal sealed class StoreScrub : IDisposable
             using RowIterator? values =
                 family == ColumnFamily.Entries ? _engine.Scan(ColumnFamily.Values, _snapshot, fillCache: false) : null;
             bool holdsEntries = family is ColumnFamily.Entries or ColumnFamily.Local;
-            bool isValuesPositioned = false;
+            bool hasSeekedValues = false;
             for (rows.Seek(_nextKey); rows.IsValid; rows.Next())
             {
                 if (rowCount >= MaxStepRows || readBytes >= MaxStepBytes)
@@ -64,7 +66,7 @@ internal sealed class StoreScrub : IDisposable
                 {
                     // Empty if the value is in the entry's own row.
                     ReadOnlySpan<byte> value = RowFormat.HasSeparateValue(rows.Row)
-                        ? FindValue(rows.Key, rows.Row, values!, ref isValuesPositioned)
+                        ? FindValue(rows.Key, rows.Row, values!, ref hasSeekedValues)
                         : default;
                     readBytes += value.Length;
                     CheckHashAndAddToDigest(family, rows.Key, rows.Row, value);
@@ -89,7 +91,7 @@ internal sealed class StoreScrub : IDisposable
     {
         long hash = RowFormat.Hash(key, row, value);
 
-        // The mark of a row that is not a tombstone is the hash with which it was written.
+        // The mark of a row that is not a tombstone is the hash that was computed when the row was written.
         if (hash != RowFormat.ReadMark(row))
         {
             _firstCorruptKey ??= RowFormat.DecodeText(key);
@@ -112,19 +114,19 @@ internal sealed class StoreScrub : IDisposable
         return _computedDigest != _state.Digest ? "entries are missing, or earlier versions replace them" : null;
     }
 
-    // Returns the value of an entry from its row in the family of long values. Both families have the same key order.
-    // So the iterator `values` seeks only once in a step, and then moves forward.
+    // Returns the long value of an entry from the column family Values, which has the same key order as Entries. So the
+    // iterator `values` seeks only once in a step, and then moves forward.
     private ReadOnlySpan<byte> FindValue(
         ReadOnlySpan<byte> key,
         ReadOnlySpan<byte> row,
         RowIterator values,
-        ref bool isValuesPositioned
+        ref bool hasSeekedValues
     )
     {
-        if (!isValuesPositioned)
+        if (!hasSeekedValues)
         {
             values.Seek(key);
-            isValuesPositioned = true;
+            hasSeekedValues = true;
         }
 
         while (values.IsValid && values.Key.SequenceCompareTo(key) < 0)

@@ -11,14 +11,15 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Implements the write operations of <see cref="IStore"/>. Each writes one atomic <see cref="RowBatch"/> to RocksDB
-/// (the engine), by the rules of <see cref="StoreState"/>. When an operation returns, its rows are visible but not
-/// fsynced. <see cref="GroupCommitter"/> runs the operations and fsyncs. It needs a result, so operations that have
-/// none return true. A "sync" here is always a learner's transfer of the primary's data. Writer thread only.
+/// Implements the write operations of <see cref="IStore"/>. Each operation writes one atomic <see cref="RowBatch"/> to
+/// RocksDB (the engine), by the rules of <see cref="StoreState"/>. When an operation returns, its rows are visible but
+/// not fsynced. <see cref="GroupCommitter"/> runs the operations and then fsyncs the rows. The committer needs a return
+/// value, so an operation without a result always returns true. A "sync" here is always a learner's transfer of the
+/// primary's data. Writer thread only.
 /// </summary>
 internal sealed class StoreWriter
 {
-    // Limits of one call of RemoveMissing, so that other operations wait only a few milliseconds.
+    // Limits of one call of RemoveKeysNotInPage, so that other operations wait only a few milliseconds.
     private const int MaxRemovedEntries = 1024;
     private const int MaxScannedRows = 16 * 1024;
 
@@ -43,7 +44,7 @@ internal sealed class StoreWriter
         DataDirectory directory,
         StorageInstruments instruments,
         RocksStoreOptions options,
-        ExpiryScanWatermark expiries,
+        ExpiryScanWatermark expiryWatermark,
         OpenedStore opened
     )
     {
@@ -53,7 +54,7 @@ internal sealed class StoreWriter
         _instruments = instruments;
         _time = options.TimeProvider;
         _clusterId = options.ClusterId;
-        _expiryWatermark = expiries;
+        _expiryWatermark = expiryWatermark;
         _storeId = opened.Id;
         _state = opened.State;
     }
@@ -65,7 +66,7 @@ internal sealed class StoreWriter
     {
         using var rows = NewRowBatch();
 
-        // Writes even if nothing changes, because a node adopts its view again to test whether the disk accepts writes.
+        // Writes even if nothing changes. A node tests whether its disk accepts writes by adopting the same view again.
         Write(rows, State.WithView(view, asPrimary, ReadHighestVersion), evenIfUnchanged: true);
         return State;
     }
@@ -186,9 +187,9 @@ internal sealed class StoreWriter
 
         // In the change index, the entry's key follows its sequence.
         ReadOnlySpan<byte> key = changes.Key[sizeof(long)..];
-        int length = key.Length;
+        int keyLength = key.Length;
         RowHeader? header = _engine.Get<RowHeader?>(ColumnFamily.Entries, key, row =>
-            RowFormat.ReadRowHeader(length, row)
+            RowFormat.ReadRowHeader(keyLength, row)
         );
         if (header is null)
         {
@@ -202,9 +203,9 @@ internal sealed class StoreWriter
         return header.Value.Version;
     }
 
-    // Writes the rows together with the state `next`, whose counts become the current ones plus the changes in `rows`.
-    // Also deletes the rows of log batches that are no longer pending. The entry cache drops the changed keys before
-    // the new rows become visible.
+    // Writes the rows together with the state `next`. The counts in `next` are ignored: the new counts are those of
+    // State plus the changes in `rows`. Also deletes the rows of log batches that are no longer pending. The entry
+    // cache drops the changed keys before the new rows become visible.
     private void Write(RowBatch rows, StoreState next, bool evenIfUnchanged = false)
     {
         StoreState old = State;
@@ -240,9 +241,10 @@ internal sealed class StoreWriter
         _instruments.OnBatchWritten(rows.Bytes);
     }
 
-    // Usually writes only the meta rows that change. Writes all of them if the engine's manifest has grown, which means
-    // that the engine has written table files. Otherwise one table file would have the only copy of the store's id and
-    // epoch history. No other node has them, so a repair would fail if that file is damaged.
+    // Usually writes only the meta rows that change. Writes all meta rows again whenever the engine has written new
+    // table files, which a longer manifest shows. Without this repetition, one table file would have the only copy of
+    // the store's id and epoch history. No other node can supply these rows, so a repair would fail if that table file
+    // is damaged.
     private void WriteMeta(RowBatch rows, StoreState old, StoreState next)
     {
         if (_manifestLengthAtFullMetaWrite == _directory.ManifestLength)
@@ -258,7 +260,7 @@ internal sealed class StoreWriter
 
     /// <summary>
     /// The number of syncs that this store has started as a learner since it was opened. A sync replaces rows, so the
-    /// result of a scan is stale if this number has changed since. Thread-safe.
+    /// result of a scan is stale if this number has changed since the scan began. Thread-safe.
     /// </summary>
     public long StartedLearnerSyncs => Volatile.Read(ref _startedSyncs);
 
@@ -277,9 +279,9 @@ internal sealed class StoreWriter
     }
 
     /// <summary>
-    /// Writes a page of a full sync, which covers the keys after <paramref name="after"/>. First removes the entries in
-    /// that range that the page lacks. If that takes several operations, returns <see cref="PageOutcome.Partial"/>, and
-    /// the caller passes the same page again.
+    /// Writes a page of a full sync, which covers the keys after <paramref name="after"/>. First removes the store's
+    /// entries that lie in the page's range of keys but are not in the page. If the removal needs another call, returns
+    /// <see cref="PageOutcome.Partial"/>, and the caller passes the same page again.
     /// </summary>
     public PageOutcome WritePage(long epoch, string? after, KeyPage page)
     {
@@ -301,7 +303,7 @@ internal sealed class StoreWriter
         bool coversKeys = page.LastKey(after) is not null || !page.HasMore;
         if (coversKeys)
         {
-            bool isCleanedUp = RemoveMissing(rows, after, _cleanup);
+            bool isCleanedUp = RemoveKeysNotInPage(rows, after, _cleanup);
             if (!isCleanedUp)
             {
                 Write(rows, state);
@@ -328,7 +330,8 @@ internal sealed class StoreWriter
             return ExistingRow.Entry(header);
         }
 
-        // The cleanup has seen all rows of the range, so a key in the range without a header has no row.
+        // RemoveKeysNotInPage has seen all rows in the page's range of keys. So a key in that range has no row if
+        // `existing` lacks the key.
         bool isInRange = after is null || KeyOrder.Instance.Compare(key, after) > 0;
         return isInRange ? ExistingRow.None : ExistingRow.Unknown;
     }
@@ -352,8 +355,8 @@ internal sealed class StoreWriter
     }
 
     /// <summary>
-    /// Removes those of the found tombstones that still exist and whose sequence is below <paramref name="keepFrom"/>,
-    /// the first sequence that a learner still needs.
+    /// Removes each tombstone in <paramref name="found"/> that still exists and whose sequence is below
+    /// <paramref name="keepFrom"/>, the first sequence that a learner still needs.
     /// </summary>
     public bool PurgeTombstones(List<AgedTombstone> found, long keepFrom)
     {
@@ -382,9 +385,9 @@ internal sealed class StoreWriter
     }
 
     /// <summary>
-    /// Removes the expired idempotency records that a scan has found, unless they were replaced since. Records that
-    /// they are purged up to the sequence <paramref name="through"/>. Returns false and changes nothing if a learner's
-    /// sync has started since the scan.
+    /// Removes the expired idempotency records that a scan has found, unless they were replaced after the scan. Notes
+    /// in the state that the purge has reached the sequence <paramref name="through"/>. Returns false and changes
+    /// nothing if a learner's sync has started since the scan.
     /// </summary>
     public bool PurgeIdempotencyRecords(
         IdempotencyPurge purge,
@@ -413,11 +416,12 @@ internal sealed class StoreWriter
 
     private bool HasRow(ColumnFamily family, RowWriter key) => _engine.Get(family, key.Written, static _ => true);
 
-    // Removes the entries in the page's range of keys that the page lacks. Collects the headers of the others, so that
-    // WritePage need not read them again. Returns false if it stops at MaxRemovedEntries or MaxScannedRows; the next
-    // call continues there. The page need not be written atomically, because a store serves no reads during a full
-    // sync, and the same page can be written again after a crash.
-    private bool RemoveMissing(RowBatch rows, string? after, RangeCleanup cleanup)
+    // Scans the store's entries in the page's range of keys. Removes each entry whose key is not in the page. Collects
+    // the headers of the remaining entries, so that WritePage need not read those rows again. Returns false if the scan
+    // stops at MaxRemovedEntries or MaxScannedRows; the next call continues at cleanup.ResumeKey. Splitting a page into
+    // several writes is safe, because a store serves no reads during a full sync, and the same page can be written
+    // again after a crash.
+    private bool RemoveKeysNotInPage(RowBatch rows, string? after, RangeCleanup cleanup)
     {
         KeyPage page = cleanup.Page;
         // The range begins after `afterKey` and ends with `lastKey`. A null key means that the range is open at that
@@ -453,14 +457,14 @@ internal sealed class StoreWriter
 
             scanned++;
             string key = RowFormat.DecodeText(entryRows.Key);
-            RowHeader row = RowFormat.ReadRowHeader(entryRows.Key.Length, entryRows.Row);
-            if (cleanup.Keys.Contains(key))
+            RowHeader header = RowFormat.ReadRowHeader(entryRows.Key.Length, entryRows.Row);
+            if (cleanup.PageKeys.Contains(key))
             {
-                cleanup.Existing[key] = row;
+                cleanup.Existing[key] = header;
             }
             else
             {
-                rows.Remove(key, ExistingRow.Entry(row));
+                rows.Remove(key, ExistingRow.Entry(header));
                 removed++;
             }
         }
@@ -468,15 +472,15 @@ internal sealed class StoreWriter
         return true;
     }
 
-    /// <summary>Progress of <see cref="RemoveMissing"/> for one page.</summary>
+    /// <summary>Progress of <see cref="RemoveKeysNotInPage"/> for one page.</summary>
     private sealed class RangeCleanup(KeyPage page)
     {
-        private HashSet<string>? _keys; // created on demand: usually the store has no entries in the page's range
+        private HashSet<string>? _pageKeys; // created on demand: usually the store has no entries in the page's range
 
         public KeyPage Page => page;
 
-        public HashSet<string> Keys =>
-            _keys ??= page.Entries.Select(static entry => entry.Key).ToHashSet(StringComparer.Ordinal);
+        public HashSet<string> PageKeys =>
+            _pageKeys ??= page.Entries.Select(static entry => entry.Key).ToHashSet(StringComparer.Ordinal);
 
         /// <summary>The headers of the store's present entries whose keys the page also has.</summary>
         public Dictionary<string, RowHeader> Existing { get; } = new(StringComparer.Ordinal);
@@ -488,8 +492,8 @@ internal sealed class StoreWriter
 
 /// <summary>The change index row of an expired idempotency record.</summary>
 /// <param name="Sequence">The sequence of the record.</param>
-/// <param name="Key">Its key.</param>
-/// <param name="Row">Its row, as far as the index shows it.</param>
+/// <param name="Key">The key of the record.</param>
+/// <param name="Row">The header of the record's own row, as far as the index row shows that header.</param>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct ExpiredIdempotencyRow(long Sequence, string Key, ExistingRow Row)
 {
@@ -497,7 +501,7 @@ internal readonly record struct ExpiredIdempotencyRow(long Sequence, string Key,
     public static ExpiredIdempotencyRow Read(long sequence, string key, ReadOnlySpan<byte> row)
     {
         int liveBytes = new RowReader(row).Int();
-        bool hasSeparateValue = liveBytes - key.Length > RowFormat.MaxInlineBytes; // one byte a char: ASCII
+        bool hasSeparateValue = liveBytes - key.Length > RowFormat.MaxInlineBytes; // internal keys are ASCII
         // The epoch 0 is a placeholder: the index has no epoch, and a removal needs only the sequence.
         var version = new LogPosition(0, sequence);
         var header = new RowHeader(version, TombstoneTicks: null, ExpiryTicks: null, liveBytes, hasSeparateValue);

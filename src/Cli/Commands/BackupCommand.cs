@@ -6,7 +6,7 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Commands;
 
-/// <summary>Writes a backup of a cluster to a file, or verifies one.</summary>
+/// <summary>Writes a backup of a cluster to a file, or verifies a backup.</summary>
 internal sealed class BackupCommand : ClusterCommand
 {
     private readonly Argument<string> _file = new("file")
@@ -72,7 +72,7 @@ internal sealed class BackupCommand : ClusterCommand
         Stream? stream = await FileNames.OpenOutputAsync(Terminal, file, cancellationToken);
         if (stream == Terminal.Output)
         {
-            // Prints no summary, because it would become a part of the backup.
+            // Prints no summary, because the summary would become a part of the backup.
             await DownloadAsync(client, stream, cancellationToken);
             return ExitCode.Success;
         }
@@ -86,7 +86,8 @@ internal sealed class BackupCommand : ClusterCommand
         }
         else
         {
-            // There is no stream for a regular or new file. It appears only when the backup is complete.
+            // OpenOutputAsync returns null for a regular or new file. Such a file is replaced or created only when the
+            // backup is complete.
             file = Path.GetFullPath(file);
             bool overwrite = parsed.GetValue(_overwrite);
             // Checks the target of a symbolic link: a link to a file that does not exist yet needs no --overwrite.

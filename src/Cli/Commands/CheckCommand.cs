@@ -7,7 +7,9 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Commands;
 
-/// <summary>Checks the health of a cluster for monitoring. Always exits with a <see cref="HealthLevel"/>.</summary>
+/// <summary>
+/// Checks the health of a cluster for monitoring. The exit code is always a <see cref="HealthLevel"/>.
+/// </summary>
 internal sealed class CheckCommand : CliCommand
 {
     private const double CallTimeoutSeconds = 8; // monitoring systems usually give up after 10 seconds
@@ -65,7 +67,7 @@ internal sealed class CheckCommand : CliCommand
         }
         catch (Exception exception)
         {
-            // Includes bugs in this program. Monitoring must learn that the state is unknown.
+            // Also catches the exceptions of bugs in this program. Monitoring must get a health level in every case.
             health = HealthOf(exception);
         }
 
@@ -95,7 +97,7 @@ internal sealed class CheckCommand : CliCommand
     private ExpectedCluster ParseExpectedCluster(ParseResult parsed)
     {
         int masters = parsed.GetValue(_masters);
-        // Without --nodes, one live node is enough. The option is either a number or a list of names.
+        // Without --nodes, one live node is enough. The value of --nodes is either a number or a list of names.
         string nodes = parsed.GetValue(_nodes) ?? "1";
         string[] names = [];
         if (!int.TryParse(nodes, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out int count))
@@ -134,7 +136,8 @@ internal sealed class CheckCommand : CliCommand
 
     private static string ReasonOf(Exception exception)
     {
-        // A node that is not ready explains why. The full message would bury that under the address and the attempts.
+        // A node that is not ready gives the reason in Detail. The exception's message would put the address and the
+        // number of attempts before that reason.
         if (exception is DiststoreUnavailableException { Detail: { } detail })
         {
             return detail;

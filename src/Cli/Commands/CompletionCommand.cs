@@ -6,8 +6,8 @@ namespace Diststore.Cli.Commands;
 /// <summary>Prints a completion script for a shell. The script calls this program.</summary>
 internal sealed class CompletionCommand : CliCommand
 {
-    // Each script passes the line up to the cursor, without the program's name, to "diststore [suggest]".
-    // If that suggests nothing, the shell completes file names.
+    // Each script passes the line up to the cursor, without the program's name, to "diststore [suggest]". If that
+    // command prints no suggestions, the shell completes file names.
     private const string Bash = """
         _diststore() {
             local line="${COMP_LINE:0:COMP_POINT}" word="${COMP_WORDS[COMP_CWORD]}"

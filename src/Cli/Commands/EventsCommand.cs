@@ -10,7 +10,8 @@ internal sealed class EventsCommand : ClusterCommand
     private const int DefaultLimit = 100;
     private const int MaxLimit = 1_000; // the API returns no more
 
-    // --follow remembers the ids of the events that it has seen. Above this number, it keeps only the latest ones.
+    // --follow remembers the ids of the events that it has seen. Above this number of ids, only the ids in the latest
+    // response are kept.
     private const int MaxKnownIds = 10 * MaxLimit;
     private const double FollowTimeoutSeconds = 5;
 
@@ -56,7 +57,8 @@ internal sealed class EventsCommand : ClusterCommand
 
         OutputKind output = OutputOf(parsed);
         bool isFollowing = parsed.GetValue(_follow);
-        // --follow must know all existing events, also those beyond --limit. Otherwise it would later show them as new.
+        // --follow must know all existing events, also those beyond --limit. Otherwise the events beyond --limit would
+        // later be shown as new.
         ClusterEvent[] latest = await client.Cluster.GetEventsAsync(isFollowing ? MaxLimit : limit, cancellationToken);
         await WriteAsync(output, latest.Take(limit));
         if (isFollowing)
@@ -74,7 +76,8 @@ internal sealed class EventsCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
-        // Recognizes new events by their id and not by their time, because events of a cut-off node arrive late.
+        // Recognizes new events by their id and not by their time, because the events of a node that was disconnected
+        // from the cluster arrive late.
         HashSet<string> knownIds = [.. earlierEvents.Select(static clusterEvent => clusterEvent.Id)];
         return RepeatAsync(ShowNewEventsAsync, cancellationToken);
 
@@ -99,7 +102,7 @@ internal sealed class EventsCommand : ClusterCommand
     }
 
     /// <summary>
-    /// Prints events with the oldest first. They are given with the newest first, as the API returns them.
+    /// Prints events with the oldest first. The argument has the newest event first, like the API's response.
     /// </summary>
     private async Task WriteAsync(OutputKind output, IEnumerable<ClusterEvent> events)
     {

@@ -50,20 +50,21 @@ internal sealed class ExportCommand : ClusterCommand
     {
         string? name = parsed.GetValue(_file);
         string prefix = parsed.GetValue(_prefix) ?? "";
-        // An export is not a snapshot. A watch from this position shows all changes that it may have missed.
+        // An export is not a snapshot. A watch from this position shows all changes that the export may have missed.
         string startPosition = await client.GetPositionAsync(cancellationToken);
         long keyCount;
         Stream? stream = await FileNames.OpenOutputAsync(Terminal, name, cancellationToken);
         if (stream is null)
         {
-            // The name is that of a regular or new file, which appears only when the export is complete.
+            // OpenOutputAsync returns null for a regular or new file. Such a file is replaced or created only when the
+            // export is complete.
             await using var file = new AtomicFile(name!);
             keyCount = await WriteAsync(client, prefix, file.Content, cancellationToken);
             file.Complete(overwrite: true);
         }
         else if (stream == Terminal.Output)
         {
-            // Prints no summary, because it would become a part of the export.
+            // Prints no summary, because the summary would become a part of the export.
             await WriteAsync(client, prefix, stream, cancellationToken);
             return ExitCode.Success;
         }

@@ -119,8 +119,8 @@ internal sealed class ForceElectionCommand : ClusterCommand
         return text;
     }
 
-    // Returns the last position in a node's log, or (0, 0) if it is unknown. Nodes are compared by it, because their
-    // numbers of keys do not show which writes they lack.
+    // Returns the last position in a node's log, or (0, 0) if it is unknown. Nodes are compared by this position,
+    // because a node's number of keys does not show which writes the node lacks.
     private static (long Epoch, long Sequence) EndOfLog(NodeRow? row)
     {
         if (

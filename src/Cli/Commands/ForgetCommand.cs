@@ -5,8 +5,8 @@ using Diststore.Cli.Operating;
 namespace Diststore.Cli.Commands;
 
 /// <summary>
-/// Removes a node that is down from the membership. Runs the server program <c>diststored</c>, because only it has the
-/// cluster key, the secret with which nodes authenticate each other.
+/// Removes a node that is down from the membership. Runs the server program <c>diststored</c>, because only that
+/// program has the cluster key, the secret with which nodes authenticate each other.
 /// </summary>
 internal sealed class ForgetCommand : CliCommand
 {

@@ -91,7 +91,7 @@ internal sealed class ImportCommand : ClusterCommand
         {
             try
             {
-                // lines.Count is the number of this line, for error messages. The entry is null for a blank line.
+                // The entry is null for a blank line.
                 FileEntry? entry = Import.Parse(line, lines.LineNumber);
                 if (Import.HasExpired(entry))
                 {

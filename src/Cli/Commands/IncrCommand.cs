@@ -48,8 +48,8 @@ internal sealed class IncrCommand : ClusterCommand
         IncrementResult result = await client.IncrementAsync(key, parsed.GetValue(_by), options, cancellationToken);
         if (result.Status != IncrementStatus.Incremented)
         {
-            // Reads the value only to name a common cause: "echo 5 | diststore put" stores a line feed after the
-            // number.
+            // Reads the value only to report a common cause of the failure: "echo 5 | diststore put" stores a line feed
+            // after the number.
             DiststoreEntry? entry = await client.GetAsync(key, options: null, cancellationToken);
             string problem = IsIntegerWithLineFeed(entry)
                 ? "is not an integer: it ends with a line feed, as written by echo"

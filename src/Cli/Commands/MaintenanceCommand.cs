@@ -49,11 +49,11 @@ internal sealed class MaintenanceCommand : ClusterCommand
             throw new UsageException("give either --for TIME or --end");
         }
 
-        // For --end the time is zero, which ends the reservation.
-        TimeSpan time = durationText is null ? TimeSpan.Zero : ParseDuration(durationText);
+        // With --end the duration is zero. A duration of zero ends the reservation.
+        TimeSpan duration = durationText is null ? TimeSpan.Zero : ParseDuration(durationText);
 
-        ClusterState state = await client.Cluster.SetMaintenanceAsync(node, time, cancellationToken);
-        string seconds = Math.Floor(time.TotalSeconds).ToString("N0", CultureInfo.InvariantCulture);
+        ClusterState state = await client.Cluster.SetMaintenanceAsync(node, duration, cancellationToken);
+        string seconds = Math.Floor(duration.TotalSeconds).ToString("N0", CultureInfo.InvariantCulture);
         string sentence = ends
             ? $"The maintenance of {node} has ended. Its role is no longer reserved."
             : $"If {node} stops within {seconds} s, its role is reserved for {seconds} s.";

@@ -10,7 +10,9 @@ internal sealed class PutCommand : ClusterCommand
 {
     private const string BinaryType = "application/octet-stream";
     private const string TextType = "text/plain; charset=utf-8";
-    private const int MaxValueBytes = 64 * 1024 * 1024; // the highest value of the server's Limits:MaxValueBytes
+
+    // The server's setting Limits:MaxValueBytes cannot be higher than this.
+    private const int MaxValueBytes = 64 * 1024 * 1024;
 
     private readonly Argument<string> _key = EntryOptions.Key();
     private readonly Argument<string?> _value = new("value")

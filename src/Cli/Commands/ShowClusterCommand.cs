@@ -8,7 +8,8 @@ namespace Diststore.Cli.Commands;
 /// <summary>Shows the masters and all live nodes, once or continuously.</summary>
 internal sealed class ShowClusterCommand : ClusterCommand
 {
-    // The timeout of each call with --watch. It is short, because the screen shows the old state while a call waits.
+    // The timeout of each call with --watch. The timeout is short, because the screen shows the old state while a call
+    // waits.
     private const double WatchTimeoutSeconds = 5;
     private const string ClearScreen = "\e[H\e[J"; // ECMA-48: cursor to the top, erase below
 

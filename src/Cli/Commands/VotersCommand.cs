@@ -6,7 +6,7 @@ namespace Diststore.Cli.Commands;
 
 /// <summary>
 /// Shows and replaces the voters, which keep the cluster metadata. Runs the server program <c>diststored</c>, because
-/// only it has the cluster key, the secret with which nodes authenticate each other.
+/// only that program has the cluster key, the secret with which nodes authenticate each other.
 /// </summary>
 internal sealed class VotersCommand : CliCommand
 {

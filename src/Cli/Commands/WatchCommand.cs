@@ -90,7 +90,10 @@ internal sealed class WatchCommand : ClusterCommand
         }
     }
 
-    /// <summary>Returns true at the end of the changes, or false if the next ones are no longer available.</summary>
+    /// <summary>
+    /// Prints the changes of a watch. Returns true when the watch has ended, or false if the next changes are no longer
+    /// available.
+    /// </summary>
     private async Task<bool> ShowAsync(
         DiststoreClient client,
         WatchOptions watch,

@@ -20,7 +20,8 @@ internal static class ArgumentBytes
             return null;
         }
 
-        // The replacement character is valid in a key, so only the raw bytes show whether .NET has put it there.
+        // The replacement character is valid in a key, so only the raw bytes show whether .NET has inserted the
+        // character.
         if (Utf8.IsValid(File.ReadAllBytes(RawArgumentsFile)))
         {
             return null;

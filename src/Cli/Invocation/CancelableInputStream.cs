@@ -5,8 +5,8 @@ namespace Diststore.Cli.Invocation;
 /// <summary>Makes reads of a blocking stream cancelable. Do not read again after a canceled read.</summary>
 internal sealed class CancelableInputStream(Stream stream) : ReadOnlyStream
 {
-    // Reads go to this buffer first. A canceled read continues in the background, and must not write to the caller's
-    // buffer, which the caller may be using again by then.
+    // ReadAsync reads into this buffer first. A canceled read continues in the background, and must not write to the
+    // caller's buffer: the caller may already be using that buffer for something else.
     private readonly byte[] _buffer = new byte[64 * 1024];
 
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)

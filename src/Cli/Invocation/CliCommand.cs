@@ -45,7 +45,8 @@ internal abstract class CliCommand : Command
     protected abstract Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken);
 
     /// <summary>
-    /// Returns the exit code to use for a failure. A command with its own set of exit codes overrides this.
+    /// Maps the <see cref="ExitCode"/> of a failure to the code that the process exits with. A command with its own set
+    /// of exit codes overrides this method.
     /// </summary>
     protected virtual int MapExitCode(int code) => code;
 

@@ -24,8 +24,8 @@ namespace Diststore.Cli.Invocation;
 [JsonSerializable(typeof(WriteOutput))]
 internal sealed partial class CliJson : JsonSerializerContext
 {
-    // Replaces the generated Default context, because the attribute for its options cannot set an encoder. This encoder
-    // leaves characters unescaped that are special only in HTML, so people can read the output.
+    // Replaces the generated Default context, because the attribute JsonSourceGenerationOptions cannot set an encoder.
+    // The relaxed encoder does not escape characters that are special only in HTML, so people can read the output.
     private static readonly CliJson Readable = new(
         new JsonSerializerOptions
         {

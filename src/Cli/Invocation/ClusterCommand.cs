@@ -28,8 +28,8 @@ internal abstract class ClusterCommand : CliCommand
     protected string[] AddressesOf(ParseResult parsed) => _shared.AddressesOf(parsed, Terminal);
 
     /// <summary>
-    /// Returns the command's own timeout for the case that <c>--timeout</c> is missing, or null to use that of
-    /// <see cref="SharedOptions"/>. A command with its own timeout prints no notice about retries.
+    /// Returns the command's own default for <c>--timeout</c>, or null to use the default of
+    /// <see cref="SharedOptions"/>. A command with its own default prints no <see cref="RetryNotice"/>.
     /// </summary>
     protected virtual double? DefaultTimeoutSeconds(ParseResult parsed) => null;
 

@@ -8,7 +8,9 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Invocation;
 
-/// <summary>Formats entries as lines of JSON. Values are text or, if not UTF-8, Base64.</summary>
+/// <summary>
+/// Formats entries as lines of JSON. A value is written as text if it is valid UTF-8, and otherwise as Base64.
+/// </summary>
 internal static class EntryJson
 {
     // Does not escape characters that are special only in HTML.
@@ -18,7 +20,7 @@ internal static class EntryJson
     public static string Line(DiststoreEntry entry) =>
         Line(json => Write(json, entry.Info, entry.Value.Span, hasValue: true, withVersion: true));
 
-    /// <summary>Returns an entry without its value.</summary>
+    /// <summary>Returns the metadata of an entry as a line without its line feed.</summary>
     public static string Line(EntryInfo info) =>
         Line(json => Write(json, info, value: [], hasValue: false, withVersion: true));
 

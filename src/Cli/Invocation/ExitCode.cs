@@ -3,7 +3,8 @@ using Diststore.Cli.Operating;
 namespace Diststore.Cli.Invocation;
 
 /// <summary>
-/// The exit codes. Their meaning does not change. <c>check</c> uses those of <see cref="HealthLevel"/>.
+/// The exit codes. Scripts depend on them, so their meaning must not change. The command <c>check</c> exits with a
+/// <see cref="HealthLevel"/> instead.
 /// </summary>
 internal static class ExitCode
 {
@@ -19,10 +20,12 @@ internal static class ExitCode
     /// <summary>No node could handle the request. Nothing was changed.</summary>
     public const int Unavailable = 3;
 
-    /// <summary>The outcome is unknown.</summary>
+    /// <summary>It is unknown whether the request was applied.</summary>
     public const int Unknown = 4;
 
-    /// <summary>The cluster rejected the request, for example because of a token, a quota or a limit.</summary>
+    /// <summary>
+    /// The cluster rejected the request, for example because of the bearer token, a quota or a limit.
+    /// </summary>
     public const int Refused = 5;
 
     /// <summary>A file cannot be read or written.</summary>

@@ -12,7 +12,9 @@ internal static class Failures
 {
     private const int BrokenPipe = 32; // EPIPE
 
-    /// <summary>Returns the exit code and the message, or null for an unexpected exception, which is a bug.</summary>
+    /// <summary>
+    /// Returns the exit code and the message, or null for an unexpected exception, which indicates a bug.
+    /// </summary>
     public static CommandFailure? Of(Exception exception) =>
         exception switch
         {
@@ -41,7 +43,9 @@ internal static class Failures
             _ => null,
         };
 
-    /// <summary>Returns whether the reader of a pipe has closed it, as <c>head</c> does.</summary>
+    /// <summary>
+    /// Returns whether a write failed because the reading program has closed the pipe, as <c>head</c> does.
+    /// </summary>
     public static bool IsBrokenPipe(IOException exception) =>
         exception.HResult == BrokenPipe && !OperatingSystem.IsWindows();
 

@@ -79,14 +79,14 @@ internal static class FileNames
         if (OperatingSystem.IsLinux() && FileType.IsRegular(stream))
         {
             // The name stands for a descriptor, such as /dev/fd/3, behind which the shell has opened a regular file.
-            // Writing at its end keeps what other programs have written to it.
+            // Writing at the end of that file keeps what other programs have already written.
             stream.Seek(0, SeekOrigin.End);
         }
 
         return stream;
     }
 
-    /// <summary>Returns whether the name is that of a regular or new file.</summary>
+    /// <summary>Returns true if the name leads to a regular file, or to a file that does not exist yet.</summary>
     public static bool IsRegularOrNew(string name)
     {
         string target = FollowLinks(name);
@@ -115,14 +115,15 @@ internal static class FileNames
                 break;
             }
 
-            // A relative target begins at the folder of the link.
+            // A relative target is resolved against the folder of the link.
             path = Path.GetFullPath(target, Path.GetDirectoryName(path)!);
         }
 
         return path;
     }
 
-    // Opening a pipe blocks until another process opens its other end. So it runs on another thread.
+    // Opening a pipe blocks until another process opens the other end. So the file is opened on another thread, and the
+    // wait can be canceled.
     private static Task<FileStream> OpenAsync(string name, FileAccess access, CancellationToken cancellationToken)
     {
         return Task.Run(Open, CancellationToken.None).WaitAsync(cancellationToken);
@@ -143,7 +144,7 @@ internal static class FileNames
         return path == $"/proc/self/fd/{descriptor}" || path == $"/dev/fd/{descriptor}";
     }
 
-    // True for a link that stands for an open descriptor, such as /proc/self/fd/1, to which /dev/stdout leads. Such a
+    // True for a link that stands for an open descriptor, such as /proc/self/fd/1 (the target of /dev/stdout). Such a
     // link must not be followed, because its target can be a text like "pipe:[123]" instead of a path.
     private static bool IsDescriptorLink(string path) =>
         path.StartsWith("/proc/", StringComparison.Ordinal) || path.StartsWith("/dev/fd/", StringComparison.Ordinal);

@@ -36,7 +36,8 @@ internal sealed record ClusterOutput(
 );
 
 // Applied and Last are log positions. Version is the server's release. Behind is the number of changes by which the
-// node lags behind the primary. Synced is the share of the keys that a learner has, from 0 to 1.
+// node lags behind the primary. Synced is the progress of a learner: the share of the primary's keys that the learner
+// has, from 0 to 1.
 internal sealed record NodeOutput(
     string Name,
     string Role,

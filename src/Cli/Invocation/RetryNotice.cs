@@ -9,7 +9,10 @@ internal sealed class RetryNotice(Terminal terminal, string[] addresses)
 
     private bool _isReported;
 
-    /// <summary>Reports the first retry of a call that has run for some time.</summary>
+    /// <summary>
+    /// Prints the notice if the call has run for at least <see cref="MinElapsedForNotice"/>, and no notice was printed
+    /// yet.
+    /// </summary>
     public void OnRetry(RetryInfo retry)
     {
         if (retry.Elapsed < MinElapsedForNotice)

@@ -17,8 +17,8 @@ internal enum OutputKind
 }
 
 /// <summary>
-/// The options of every command. All are declared as strings and parsed here, because options of other types slow down
-/// the start of the program.
+/// The options of every command. All are declared as strings and parsed here, because System.CommandLine options of
+/// other types slow down the start of the program.
 /// </summary>
 internal sealed class SharedOptions
 {
@@ -26,7 +26,8 @@ internal sealed class SharedOptions
     private const double DefaultTimeoutSeconds = 30;
     private const int MaxTokenFileBytes = 64 * 1024;
 
-    // Each attempt gets the call's timeout divided by this number. So a call can try several addresses that are silent.
+    // Each attempt gets the call's timeout divided by this number. So a call has time for further addresses if an
+    // address does not respond.
     private const int AttemptsPerTimeout = 3;
 
     // An attempt gets at least this time, because a healthy node may wait a second for other nodes before it responds.
@@ -92,8 +93,8 @@ internal sealed class SharedOptions
     }
 
     /// <summary>
-    /// Prints the text with which the server program <c>diststored</c> has reported an operation. In JSON output it is
-    /// the member <c>done</c>.
+    /// Prints the report of an operation that the server program <c>diststored</c> has run. In JSON output, the report
+    /// is the member <c>done</c>.
     /// </summary>
     public Task PrintReportAsync(ParseResult parsed, Terminal terminal, string report) =>
         terminal.Text.WriteLineAsync(
@@ -123,16 +124,19 @@ internal sealed class SharedOptions
     /// <param name="parsed">The command line.</param>
     /// <param name="terminal">Provides the environment.</param>
     /// <param name="defaultTimeoutSeconds">
-    /// The timeout without <c>--timeout</c>, or null for the usual one. Only commands that report failures themselves,
-    /// such as <c>check</c>, set it. So a value also turns off the notice about retries.
+    /// The command's own default for <c>--timeout</c>, or null for <see cref="DefaultTimeoutSeconds"/>. A value also
+    /// turns off the <see cref="RetryNotice"/>, because the commands with their own default, such as <c>check</c>,
+    /// report failures themselves.
     /// </param>
-    /// <exception cref="UsageException">An address, the token file or a certificate is invalid.</exception>
+    /// <exception cref="UsageException">
+    /// An address, the file with the bearer token or a certificate is invalid.
+    /// </exception>
     public DiststoreClient CreateClient(ParseResult parsed, Terminal terminal, double? defaultTimeoutSeconds = null)
     {
         string[] addresses = AddressesOf(parsed, terminal);
         var options = new DiststoreClientOptions
         {
-            Token = ReadToken(parsed.GetValue(_tokenFile) ?? terminal.GetVariable("DISTSTORE_TOKEN_FILE")),
+            Token = ReadBearerToken(parsed.GetValue(_tokenFile) ?? terminal.GetVariable("DISTSTORE_TOKEN_FILE")),
             CaFile = parsed.GetValue(_caFile) ?? terminal.GetVariable("DISTSTORE_CA_FILE"),
             CertificateFile = parsed.GetValue(_certificateFile) ?? terminal.GetVariable("DISTSTORE_CERT_FILE"),
             OnRetry = defaultTimeoutSeconds is null ? new RetryNotice(terminal, addresses).OnRetry : null,
@@ -159,7 +163,7 @@ internal sealed class SharedOptions
     private static string WithScheme(string url) =>
         url.Contains("://", StringComparison.Ordinal) ? url : $"http://{url}";
 
-    private static string? ReadToken(string? file)
+    private static string? ReadBearerToken(string? file)
     {
         if (file is null)
         {

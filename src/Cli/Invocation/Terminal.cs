@@ -13,7 +13,8 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     public Stream Input { get; } = input;
 
     /// <summary>
-    /// Standard output as bytes. Flush <see cref="Text"/> before writing here, because it buffers for the same stream.
+    /// Standard output as bytes. Flush <see cref="Text"/> before writing here, because <see cref="Text"/> buffers its
+    /// output to this same stream.
     /// </summary>
     public Stream Output { get; } = output;
 
@@ -23,16 +24,16 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     /// <summary>Standard error, for errors, prompts and progress.</summary>
     public TextWriter Error { get; } = error;
 
-    /// <summary>Indicates whether standard input is a terminal.</summary>
+    /// <summary>Indicates whether standard input is interactive, so that the user can answer a prompt.</summary>
     public bool CanPrompt { get; init; }
 
-    /// <summary>Indicates whether standard output is a terminal.</summary>
+    /// <summary>Indicates whether standard output goes to the user's screen, and not to a file or a pipe.</summary>
     public bool IsOutputTerminal { get; init; }
 
-    /// <summary>Indicates whether standard error is a terminal.</summary>
+    /// <summary>Indicates whether standard error goes to the user's screen, and not to a file or a pipe.</summary>
     public bool IsErrorTerminal { get; init; }
 
-    /// <summary>Indicates whether these are the streams of the process.</summary>
+    /// <summary>True for the standard streams of the process, false for the streams of a test.</summary>
     public bool IsProcessConsole { get; init; }
 
     /// <summary>The environment variables.</summary>
@@ -65,8 +66,8 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     public void Report(string sentence) => Error.WriteLine($"diststore: {sentence.ReplaceLineEndings(" ")}");
 
     /// <summary>
-    /// Returns standard input. If that is a terminal, first prints a hint that names the expected content, such as "the
-    /// value".
+    /// Returns standard input. If standard input is interactive, first prints a hint that names the expected content,
+    /// such as "the value".
     /// </summary>
     public Stream OpenInput(string contentName)
     {
@@ -114,8 +115,8 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     }
 
     // Console's stream ignores writes to a closed pipe, so "diststore watch | head" would never end. A pipe therefore
-    // gets a FileStream, which throws. Output to a file keeps Console's stream: a FileStream tracks its own offset, and
-    // would overwrite what other processes append to the file.
+    // gets a FileStream, which throws on such a write. Output to a file keeps Console's stream: a FileStream tracks its
+    // own offset, and would overwrite what other processes append to the file.
     private static Stream StandardOutput()
     {
         if (OperatingSystem.IsWindows() || !Console.IsOutputRedirected)

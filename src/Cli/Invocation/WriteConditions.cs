@@ -2,7 +2,7 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Invocation;
 
-/// <summary>Creates conditions from options.</summary>
+/// <summary>Creates the condition of a write from the options <c>--if-absent</c> and <c>--if-version</c>.</summary>
 internal static class WriteConditions
 {
     /// <exception cref="UsageException">Both conditions are given, or the version is invalid.</exception>

@@ -18,7 +18,7 @@ internal sealed class BackupChecksum : IDisposable
         _tail.RemoveRange(0, bytesToHash);
     }
 
-    /// <summary>Returns whether the bytes are a complete backup.</summary>
+    /// <summary>Returns true if the appended bytes end with their checksum, and so are a complete backup.</summary>
     public bool IsComplete() => _hash.GetHashAndReset().AsSpan().SequenceEqual(_tail.ToArray());
 
     /// <inheritdoc/>

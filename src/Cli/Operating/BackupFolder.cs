@@ -12,10 +12,10 @@ internal sealed record RotationResult(IReadOnlyList<string> Deleted, int FutureD
 /// <summary>A folder of backups, which are named by their time: <c>diststore-20270102T030405Z.backup</c>.</summary>
 internal static partial class BackupFolder
 {
-    // A running backup writes constantly. So the writer of a partial file that is this old has ended.
+    // A running backup writes constantly. So if a partial file has not changed for this long, its writer has ended.
     private static readonly TimeSpan AbandonedAfter = TimeSpan.FromDays(1);
 
-    /// <summary>Returns the path of a backup that begins now.</summary>
+    /// <summary>Returns the path for a backup that begins at the given time.</summary>
     public static string FileAt(string folder, DateTimeOffset now) =>
         Path.Combine(
             Path.GetFullPath(folder),
@@ -24,7 +24,7 @@ internal static partial class BackupFolder
 
     /// <summary>
     /// Deletes all but the newest backups, and the partial files that killed processes have left. A backup with a
-    /// future date comes from a wrong clock, and is neither deleted nor counted.
+    /// future date comes from a wrong clock, and is neither deleted nor counted towards <paramref name="keepCount"/>.
     /// </summary>
     /// <param name="newestBackup">The path of the backup that was just written. It is never deleted.</param>
     /// <param name="keepCount">The number of backups to keep.</param>
@@ -34,11 +34,10 @@ internal static partial class BackupFolder
         string folder = Path.GetDirectoryName(newestBackup)!;
         string[] backups = [.. Directory.EnumerateFiles(folder).Where(IsBackup)];
 
-        // The names sort by time. So a backup is from the past if its path sorts no later than that of a backup that
-        // would begin now.
+        // The file names sort by time. So a backup is from the past unless its path sorts after pathForNow.
         string pathForNow = FileAt(folder, now);
         string[] past = [.. backups.Where(path => string.CompareOrdinal(path, pathForNow) <= 0)];
-        string[] old =
+        string[] surplus =
         [
             .. past.OrderDescending(StringComparer.Ordinal).Skip(keepCount).Where(path => path != newestBackup),
         ];
@@ -48,12 +47,12 @@ internal static partial class BackupFolder
                 .EnumerateFiles(folder, $"diststore-*.backup.*{AtomicFile.PartialEnding}")
                 .Where(path => File.GetLastWriteTimeUtc(path) < now.UtcDateTime - AbandonedAfter),
         ];
-        foreach (string path in old.Concat(abandoned))
+        foreach (string path in surplus.Concat(abandoned))
         {
             File.Delete(path);
         }
 
-        return new RotationResult(old, FutureDated: backups.Length - past.Length);
+        return new RotationResult(surplus, FutureDated: backups.Length - past.Length);
     }
 
     private static bool IsBackup(string path) => BackupName().IsMatch(Path.GetFileName(path));

@@ -18,8 +18,8 @@ internal static class ClusterText
         };
 
     /// <summary>
-    /// Writes the result of a command that has changed the cluster: the sentence, or for JSON output the cluster's new
-    /// state. Returns the exit code for success.
+    /// Writes the result of a command that has changed the cluster: <paramref name="state"/> if the output is JSON, and
+    /// otherwise <paramref name="sentence"/>. Returns the exit code for success.
     /// </summary>
     public static async Task<int> PrintAsync(Terminal terminal, OutputKind output, string sentence, ClusterState state)
     {
@@ -42,7 +42,7 @@ internal static class ClusterText
     /// <summary>Returns tab-separated lines with the columns that docs/cli.md lists.</summary>
     public static string Plain(ClusterState state) => string.Join('\n', NodeRow.Of(state).Select(PlainLine));
 
-    /// <summary>Returns the state as JSON: the members that the API sends, and some computed ones.</summary>
+    /// <summary>Returns the state as JSON: the properties that the API sends, and some computed ones.</summary>
     public static string Json(ClusterState state)
     {
         IEnumerable<NodeRow> liveRows = NodeRow.Of(state).Where(static row => row.Node is not null);
@@ -120,7 +120,7 @@ internal static class ClusterText
             _ => $"Writes are taken{epoch}.",
         };
 
-        // If the first line has given the same reason already, it is not repeated.
+        // The line about the failover is left out if the first line has given the same reason already.
         string? noFailoverReason = state.NoFailoverBecause;
         if (state.Masters is not null && noFailoverReason is not null && noFailoverReason != state.WritesRefusedBecause)
         {

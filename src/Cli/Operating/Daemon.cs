@@ -7,12 +7,12 @@ using Diststore.Cli.Invocation;
 
 namespace Diststore.Cli.Operating;
 
-/// <summary>The description of a backup by <c>diststored --verify</c>.</summary>
-/// <param name="Json">A line of JSON.</param>
-/// <param name="Description">The same as text, without a final period.</param>
+/// <summary>The report of <c>diststored --verify</c> about a backup, in two formats.</summary>
+/// <param name="Json">The report as a line of JSON.</param>
+/// <param name="Description">The report as text, without a final period.</param>
 internal sealed record BackupContent(string Json, string Description);
 
-/// <summary>The output of <c>diststored --verify</c>.</summary>
+/// <summary>The parsed JSON output of <c>diststored --verify</c>.</summary>
 internal sealed record VerifiedBackup(string Cluster, long Entries, long Bytes, long Sequence, long Epoch);
 
 /// <summary>Runs <c>diststored</c>, the only program that reads and writes stores.</summary>
@@ -21,7 +21,7 @@ internal sealed class Daemon(Terminal terminal)
     private const string ProgramName = "diststored";
     private const string ProgramPathVariable = "DISTSTORED"; // an environment variable
     private const string PackagedSettingsFile = "/etc/diststore/diststore.json";
-    private const int MaxOutputCharacters = 64 * 1024; // for each of its two output streams
+    private const int MaxOutputCharacters = 64 * 1024; // for standard output and for standard error, each
 
     /// <summary>The option that names the settings file of the local node.</summary>
     public static Option<string?> CreateConfigOption() =>
@@ -32,8 +32,8 @@ internal sealed class Daemon(Terminal terminal)
         };
 
     /// <summary>
-    /// Returns the arguments of <c>diststored</c> that name a settings file. The default is the file that the installed
-    /// package provides, if it exists.
+    /// Returns the arguments of <c>diststored</c> that name a settings file. If <paramref name="config"/> is null, they
+    /// name the settings file of the installed package. If that file does not exist, returns no arguments.
     /// </summary>
     public static string[] SettingsArguments(string? config)
     {
@@ -51,8 +51,9 @@ internal sealed class Daemon(Terminal terminal)
     {
         if (FileNames.IsRegularOrNew(file))
         {
-            // The file is opened only to throw if it is unreadable. Otherwise diststored would fail, and that would be
-            // reported as a damaged backup. A pipe is not tested, because it can be opened only once.
+            // File.OpenRead throws if the file is unreadable. Without this test, an unreadable file would make
+            // diststored fail, and would be reported as a damaged backup. A pipe is not tested, because it can be
+            // opened only once.
             using FileStream readable = File.OpenRead(file);
         }
 
@@ -65,11 +66,13 @@ internal sealed class Daemon(Terminal terminal)
             );
         }
 
-        return ParseBackupContent(result.Output);
+        return ParseBackupReport(result.Output);
     }
 
     /// <summary>Runs <c>diststored</c> and returns its standard output.</summary>
-    /// <exception cref="CommandFailedException">It failed. The message is its last line of errors.</exception>
+    /// <exception cref="CommandFailedException">
+    /// <c>diststored</c> failed. The message is the last line of its standard error.
+    /// </exception>
     public async Task<string> RunAsync(IEnumerable<string> arguments, CancellationToken cancellationToken)
     {
         ProcessResult result = await RunProcessAsync(arguments, cancellationToken);
@@ -154,7 +157,8 @@ internal sealed class Daemon(Terminal terminal)
         );
     }
 
-    // Returns the first MaxOutputCharacters, but reads to the end. Otherwise the process would block on a full pipe.
+    // Returns at most MaxOutputCharacters characters. Reads and discards the rest, because the process would block on a
+    // full pipe.
     private static async Task<string> ReadLimitedAsync(StreamReader from)
     {
         var output = new StringBuilder();
@@ -171,7 +175,7 @@ internal sealed class Daemon(Terminal terminal)
         }
     }
 
-    private static BackupContent ParseBackupContent(string output)
+    private static BackupContent ParseBackupReport(string output)
     {
         string line = output.Trim();
         try

@@ -63,7 +63,8 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
         }
     }
 
-    // No node has ever seen a view. Such a cluster is healthy without masters, because its first request elects them.
+    // True if no node has ever seen a view. Such a cluster is healthy without masters, because its first request elects
+    // them.
     private static bool IsNewCluster(ClusterState state) => state.Nodes.All(static node => node.Epoch == 0);
 
     private static IEnumerable<string> FindWarnings(ClusterState state, int expectedMasters)
@@ -88,7 +89,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
                 yield return $"{learner} is still syncing";
             }
 
-            // The finding about the failover would already cover a master that is not in sync.
+            // If lacksFailover is true, the finding "no failover is possible" covers this problem already.
             if (!lacksFailover && masters.InSync.Count < expectedMasters)
             {
                 yield return masters.InSync.Count == 1
@@ -119,7 +120,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
             yield return $"versions differ, {string.Join(", ", releases)}";
         }
 
-        // A missing master has a finding of its own.
+        // Excludes the masters in Masters.Missing, which have a finding of their own.
         bool IsSilent(NodeState node) => !node.IsReachable && !IsMissingMaster(state, node.Name);
     }
 
@@ -130,8 +131,8 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
             return false;
         }
 
-        // An unreachable registry is reported even if only one master, and so no failover, is expected. That master
-        // could not restart without the registry.
+        // An unreachable registry is always reported. Even a cluster that expects only one master needs the registry,
+        // because the master could not restart without it.
         if (!state.IsRegistryReachable)
         {
             return true;
@@ -146,7 +147,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     private static bool IsMissingMaster(ClusterState state, string name) =>
         state.Masters?.Missing.Any(node => node.Name == name) == true;
 
-    // Each warning of the cluster begins with the name of the process that it is about.
+    // True if a warning concerns the named node. Each warning has the form "NAME: text".
     private static bool IsInWarnings(ClusterState state, string name) =>
         state.Warnings.Any(warning => warning.StartsWith($"{name}: ", StringComparison.Ordinal));
 

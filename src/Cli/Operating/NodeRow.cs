@@ -6,12 +6,13 @@ namespace Diststore.Cli.Operating;
 
 /// <summary>
 /// One row of the cluster's status: the state of a live node or of a missing master. A node is <em>live</em> while it
-/// is in the membership, even if it does not answer. So a master can be both live and missing.
+/// is in the membership, even if it does not answer. A master is <em>missing</em> while the cluster waits for its
+/// return. A master can be both live and missing.
 /// </summary>
-/// <param name="Name">The name.</param>
+/// <param name="Name">The node's name.</param>
 /// <param name="Role">
-/// The role in the current view, or <c>copies</c> for a node that is no master. It is <c>none</c> for a stopped master
-/// that the view names only in a restart reservation.
+/// The role in the current view, or <c>copies</c> for a node that is not a master. The role is <c>none</c> for a
+/// stopped master that the view names only in a restart reservation.
 /// </param>
 internal sealed record NodeRow(string Name, string Role)
 {
@@ -24,10 +25,12 @@ internal sealed record NodeRow(string Name, string Role)
     /// <summary>The number of changes that the primary has applied and the node has not, or null if unknown.</summary>
     public long? Behind { get; private init; }
 
-    /// <summary>The last position in the node's log, or null if unknown or if it has no log.</summary>
+    /// <summary>
+    /// The last position in the node's log, or null if the position is unknown or the node has no log.
+    /// </summary>
     public string? LastLogPosition { get; private init; }
 
-    /// <summary>The share of the primary's keys that a learner has, 0 to 1; null for other nodes.</summary>
+    /// <summary>For a learner, its number of keys divided by the primary's, 0 to 1; null for other nodes.</summary>
     public double? SyncedFraction { get; private init; }
 
     /// <summary>The state: <c>up</c>, <c>syncing</c>, <c>silent</c>, <c>maintenance</c> or <c>missing</c>.</summary>
@@ -66,8 +69,8 @@ internal sealed record NodeRow(string Name, string Role)
 
     private static NodeRow ForLiveNode(NodeState node, NodeState? primary, MissingNode? missing)
     {
-        // A node with the role "copies" is no master, so its log is at most a leftover from a time as a master. Without
-        // a primary, such a log is shown too, because it may hold the only data that is left.
+        // A node with the role "copies" is not a master, so any log that it has is a leftover. Such a log is shown only
+        // while no primary answers, because the log may then hold the only data that is left.
         bool isLogRelevant = primary is null || node.Role != "copies";
         bool showsLog = node.IsReachable && isLogRelevant;
         return new NodeRow(node.Name, node.Role)
@@ -76,7 +79,7 @@ internal sealed record NodeRow(string Name, string Role)
             Missing = missing,
             Behind = showsLog ? ChangesBehind(node, primary) : null,
             LastLogPosition = showsLog ? node.Last : null,
-            SyncedFraction = SyncedShare(node, primary),
+            SyncedFraction = SyncedFractionOf(node, primary),
         };
     }
 
@@ -90,7 +93,7 @@ internal sealed record NodeRow(string Name, string Role)
         return null;
     }
 
-    private static double? SyncedShare(NodeState node, NodeState? primary)
+    private static double? SyncedFractionOf(NodeState node, NodeState? primary)
     {
         bool isSyncing = node.Role == "learner" && node.IsReachable;
         if (!isSyncing || primary is null || primary.Keys <= 0)
@@ -128,7 +131,7 @@ internal sealed record NodeRow(string Name, string Role)
 /// <summary>Formats a missing master.</summary>
 internal static class MissingNodeText
 {
-    /// <summary>Returns its state, such as "missing since TIME".</summary>
+    /// <summary>Returns the master's state, such as "missing since TIME".</summary>
     public static string StateText(this MissingNode missing)
     {
         string state = missing.IsInMaintenance ? "in maintenance" : "missing";

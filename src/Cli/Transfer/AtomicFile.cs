@@ -3,9 +3,9 @@ using Diststore.Cli.Invocation;
 namespace Diststore.Cli.Transfer;
 
 /// <summary>
-/// A regular file that appears under its name only when it is complete and on disk. Only its owner can read it.
-/// Until then it has a random name in the same folder. So several processes can write the same file, and an attacker
-/// cannot prepare a symbolic link under the temporary name.
+/// A regular file that appears under its name only when it is complete and on disk. While the file is incomplete, it
+/// has a random name in the same folder. So several processes can write to the same final name, and an attacker cannot
+/// prepare a symbolic link under the temporary name. Only the file's owner can read it.
 /// </summary>
 internal sealed class AtomicFile : IAsyncDisposable
 {
@@ -39,7 +39,9 @@ internal sealed class AtomicFile : IAsyncDisposable
     public FileStream Content { get; }
 
     /// <summary>Flushes the file to disk and gives it its final name.</summary>
-    /// <exception cref="IOException">A file of this name exists, and <paramref name="overwrite"/> is false.</exception>
+    /// <exception cref="IOException">
+    /// A file with the final name exists, and <paramref name="overwrite"/> is false.
+    /// </exception>
     public void Complete(bool overwrite)
     {
         Content.Flush(flushToDisk: true);

@@ -13,7 +13,7 @@ namespace Diststore.Cli.Transfer;
 internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, DateTimeOffset? ExpiresAt)
 {
     // The longest line that an import accepts. JSON escapes a byte with up to six characters, so a value of 4 MiB takes
-    // up to 24 MiB.
+    // up to 24 MiB. The limit leaves a margin above that.
     public const int MaxLineBytes = 64 * 1024 * 1024;
 
     private static readonly JsonDocumentOptions StrictJsonOptions = new()
@@ -73,7 +73,7 @@ internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, 
                     key = member.Value.GetString();
                     break;
                 case "contentType":
-                    // An empty string means none.
+                    // An empty string means that the entry has no content type.
                     contentType = member.Value.GetString() is { Length: > 0 } given ? given : null;
                     break;
                 case "expiresAt":

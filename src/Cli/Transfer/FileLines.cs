@@ -14,7 +14,7 @@ internal sealed class FileLines(Stream stream)
     private int _start; // the index in _buffer of the first byte that was not returned yet
     private int _end; // the index in _buffer behind the last byte that was read from the stream
 
-    /// <summary>The number of lines that were returned so far, and so the line number of the last one.</summary>
+    /// <summary>The number of the line that was returned last. The first line has number 1.</summary>
     public long LineNumber { get; private set; }
 
     /// <summary>

@@ -15,8 +15,8 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
     /// <summary>The number of entries that were skipped, because they had expired.</summary>
     public long ExpiredCount { get; private set; }
 
-    /// <summary>Parses a line. Returns null if it is empty.</summary>
-    /// <exception cref="UsageException">The line is invalid. The message has its number.</exception>
+    /// <summary>Parses a line. Returns null for a blank line.</summary>
+    /// <exception cref="UsageException">The line is invalid. The message has the line number.</exception>
     public static FileEntry? Parse(ReadOnlyMemory<byte> line, long number)
     {
         try

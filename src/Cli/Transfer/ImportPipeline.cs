@@ -3,7 +3,7 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Transfer;
 
-/// <summary>An entry and its line number, beginning with 1.</summary>
+/// <summary>An entry and its line number. The first line has number 1.</summary>
 internal sealed record ImportLine(long Number, FileEntry Entry)
 {
     // The approximate size of an entry without its key and value.
@@ -17,8 +17,8 @@ internal sealed class RefusedLineException(long line, DiststoreException cause)
     : Exception($"the server rejected line {line}: {cause.Detail ?? Failures.MessageOf(cause)}", cause);
 
 /// <summary>
-/// Stores entries in concurrent transactions. It collects lines in a <em>batch</em>, and sends each batch as one
-/// transaction. An entry is <em>pending</em> from when it is added until its batch is known to be stored. Not
+/// Stores entries in concurrent transactions. The pipeline collects lines in a <em>batch</em>, and sends each batch as
+/// one transaction. An entry is <em>pending</em> from when it is added until its batch is known to be stored. Not
 /// thread-safe.
 /// </summary>
 internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBatches) : IAsyncDisposable
@@ -29,7 +29,9 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
     /// </summary>
     public const int MaxBatchBytes = 1024 * 1024;
 
-    /// <summary>The maximum size of all pending entries, unless a single one is larger.</summary>
+    /// <summary>
+    /// The maximum total size of the pending entries. Only a single large entry can exceed this limit.
+    /// </summary>
     public const long MaxPendingBytes = 32 * 1024 * 1024;
 
     // A single entry above this size is stored with a put, and not with a transaction. A transaction sends values in
@@ -39,13 +41,14 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
     private readonly CancellationTokenSource _stop = new();
     private readonly Queue<(Batch Batch, Task Stored)> _sentBatches = new(); // the oldest first
 
-    // The keys of pending entries. A second line with such a key waits, so that it is stored after the first.
+    // The keys of pending entries. If a line repeats such a key, AddAsync first waits until the pending entries are
+    // stored, so that the later line wins.
     private readonly HashSet<string> _pendingKeys = new(StringComparer.Ordinal);
     private Batch _nextBatch = new();
     private long _pendingBytes;
 
-    // The size at which a batch is full. It is reduced if the cluster refuses a batch as too large. Interlocked,
-    // because the concurrent transactions set it.
+    // The size at which a batch is full. It is reduced if the cluster refuses a batch as too large. Accessed with
+    // Interlocked, because concurrent calls of StoreAsync set the field.
     private long _learnedBatchLimitBytes = MaxBatchBytes;
 
     /// <summary>The number of stored entries.</summary>
@@ -58,10 +61,10 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
     /// <exception cref="DiststoreException">An earlier entry could not be stored.</exception>
     public async Task AddAsync(ImportLine line, CancellationToken cancellationToken)
     {
-        bool isFull =
+        bool isNextBatchFull =
             _nextBatch.Lines.Count == DiststoreTransaction.MaxOperations
             || _nextBatch.Bytes + line.Bytes > Interlocked.Read(ref _learnedBatchLimitBytes);
-        if (isFull && _nextBatch.Lines.Count > 0)
+        if (isNextBatchFull && _nextBatch.Lines.Count > 0)
         {
             await SendNextBatchAsync(cancellationToken);
         }
@@ -104,7 +107,7 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
         await _stop.CancelAsync();
         foreach ((_, Task stored) in _sentBatches)
         {
-            // The first failure was reported already.
+            // Batches remain only if the import has failed or was cancelled. The caller has that exception already.
             await stored.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
@@ -164,8 +167,8 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
                 Interlocked.Exchange(ref _learnedBatchLimitBytes, lines.Sum(static line => line.Bytes) / 2);
             }
 
-            // The batch is too large, or one of its entries is invalid. Store its halves separately, until they are
-            // small enough or the invalid line stands alone.
+            // The batch is too large, or one of its entries is invalid. Split the batch in halves recursively, until
+            // the parts are small enough or the invalid line stands alone.
             await StoreAsync(lines[..(lines.Count / 2)]);
             await StoreAsync(lines[(lines.Count / 2)..]);
         }

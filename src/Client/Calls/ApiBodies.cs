@@ -20,7 +20,8 @@ internal sealed record ListResponse(EntryBody[] Keys, string Id, string? Next = 
 
 internal sealed record ReadRequest(string[] Keys);
 
-// An entry is null if its key does not exist. Next is the index of the first key that did not fit, or null.
+// An entry is null if its key does not exist. Next is the index of the first requested key whose entry did not fit into
+// the response, or null if all entries fit.
 internal sealed record ReadResponse(EntryBody?[] Entries, long? Next = null);
 
 internal sealed record TransactionRequest(List<ConditionBody> Conditions, List<OperationBody> Operations);
@@ -32,7 +33,7 @@ internal sealed record ConditionBody(
     ReadOnlyMemory<byte>? Value = null
 );
 
-// Exactly one of Put, Delete, Add and Touch is set, to the key. Ttl is a number of seconds, or "none".
+// Exactly one of Put, Delete, Add and Touch is set, and holds the key. Ttl is a number of seconds, or "none".
 internal sealed record OperationBody(
     string? Put = null,
     string? Delete = null,
@@ -88,7 +89,10 @@ internal sealed record EntryBody(
         return new DiststoreEntry(ToInfo(node) with { Size = value.Length, Age = age }, value);
     }
 
-    /// <summary>Returns the entry as a change, with its value if it has one.</summary>
+    /// <summary>
+    /// Returns the entry as a change of the kind <see cref="ChangeKind.Put"/>, with the value if the response includes
+    /// it.
+    /// </summary>
     public Change ToPut(string? node)
     {
         DiststoreEntry? entry = Value is null ? null : ToEntry(node);
@@ -103,6 +107,6 @@ internal sealed record EntryBody(
         };
     }
 
-    /// <summary>Returns the error for a missing member.</summary>
+    /// <summary>Returns the exception for a required JSON member that the response lacks.</summary>
     public static JsonException Missing(string name) => new($"The member \"{name}\" is missing.");
 }

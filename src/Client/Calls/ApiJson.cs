@@ -5,7 +5,9 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace Diststore.Client;
 
-/// <summary>The JSON of requests and responses. Unknown members of a newer server are ignored.</summary>
+/// <summary>
+/// The JSON of requests and responses. Unknown JSON members, which a newer server may send, are ignored.
+/// </summary>
 [JsonSourceGenerationOptions(
     PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
@@ -31,7 +33,10 @@ internal sealed partial class ApiJson : JsonSerializerContext
     public static T Parse<T>(ReadOnlySpan<byte> json, JsonTypeInfo<T> type) =>
         JsonSerializer.Deserialize(json, type) ?? throw new JsonException("The body is null.");
 
-    /// <summary>Throws if an array contains null. The serializer checks only members for null.</summary>
+    /// <summary>
+    /// Throws if an array contains null. The serializer rejects null only in the members of an object, and not in the
+    /// elements of an array.
+    /// </summary>
     /// <exception cref="JsonException">An element is null.</exception>
     public static void CheckNoNulls<T>(IReadOnlyList<T> array)
     {

@@ -6,10 +6,10 @@ internal enum RetryCondition
     /// <summary>Always. The request changes nothing.</summary>
     Always = 0,
 
-    /// <summary>Always, with the same idempotency key. The cluster applies it once.</summary>
+    /// <summary>Always, with the same idempotency key. The cluster applies the request only once.</summary>
     WithIdempotencyKey = 1,
 
-    /// <summary>Only if the request was not sent, or the server has responded that it applied nothing.</summary>
+    /// <summary>Only if the request was not sent, or if the server has responded that nothing was applied.</summary>
     IfNothingDone = 2,
 
     /// <summary>Only if the request was not sent.</summary>
@@ -37,12 +37,15 @@ internal sealed record Call(string Operation, HttpMethod Method, string Target, 
     public string? IdempotencyKey { get; init; }
 
     /// <summary>
-    /// Indicates that the cluster may forget the idempotency key after the call's timeout. That is safe if the client
-    /// generated it and does not reveal it, because the caller then cannot repeat the call later.
+    /// Indicates that the cluster may forget the idempotency key after the call's timeout. That is safe for an
+    /// idempotency key that the client has generated and does not reveal, because the caller then cannot repeat the
+    /// call later.
     /// </summary>
     public bool HasShortLivedIdempotencyKey { get; init; }
 
-    /// <summary>The log position that goes with the idempotency key. <see cref="CallRunner"/> sets it.</summary>
+    /// <summary>
+    /// The log position that is sent with the idempotency key. <see cref="CallRunner"/> sets this property.
+    /// </summary>
     public CallPosition? Position { get; init; }
 
     public TimeSpan? Timeout { get; init; }

@@ -2,11 +2,11 @@ namespace Diststore.Client;
 
 /// <summary>
 /// Keeps one bearer token for all attempts of a call. The cluster recognizes an idempotency key only together with the
-/// same bearer token, so a retry with a new token could apply the write again.
+/// same bearer token, so a retry with another bearer token could apply the write again.
 /// </summary>
 internal sealed class CallBearerToken
 {
-    private string? _token;
+    private string? _bearerToken;
     private bool _isFetched;
 
     public async ValueTask<string?> GetAsync(DiststoreClientOptions options, CancellationToken cancellationToken)
@@ -15,16 +15,16 @@ internal sealed class CallBearerToken
         {
             if (options.TokenProvider is { } provider)
             {
-                _token = await provider(cancellationToken).ConfigureAwait(false);
+                _bearerToken = await provider(cancellationToken).ConfigureAwait(false);
             }
             else
             {
-                _token = options.Token;
+                _bearerToken = options.Token;
             }
 
             _isFetched = true;
         }
 
-        return _token;
+        return _bearerToken;
     }
 }

@@ -1,8 +1,9 @@
 namespace Diststore.Client;
 
 /// <summary>
-/// The <c>Idempotency-Position</c> of one write: a position of the log from before its first attempt. With it, the
-/// primary refuses an attempt that arrives after the write's idempotency record has expired. Not thread-safe.
+/// The <c>Idempotency-Position</c> of one write: a log position from before the write's first attempt. The position
+/// lets the primary recognize an attempt that arrives so late that the write's idempotency record may have expired. The
+/// primary refuses such an attempt as outdated. Not thread-safe.
 /// </summary>
 internal sealed class CallPosition(RecentPosition recent)
 {
@@ -11,9 +12,9 @@ internal sealed class CallPosition(RecentPosition recent)
     // Null if the client has no recent position. The primary then refuses the attempt, and responds with a position.
     private string? _position = recent.Value;
 
-    // True if an earlier attempt may have been applied, or may still be. The position must then stay the same. With a
-    // newer one, the primary could not tell that the record of that attempt has expired, and would apply the write
-    // again.
+    // True if an earlier attempt may have been applied, or may be applied later. _position must then stay the same.
+    // With a newer position, the primary could not tell that the idempotency record of the earlier attempt has expired,
+    // and would apply the write again.
     private bool _mayBeApplied;
 
     public void AddTo(HttpRequestMessage request)
@@ -33,9 +34,9 @@ internal sealed class CallPosition(RecentPosition recent)
     }
 
     /// <summary>
-    /// Passes the position in a response to <see cref="RecentPosition"/>, for later writes. If the primary has refused
-    /// this attempt as outdated and no earlier attempt can have been applied, this write also adopts that position. The
-    /// method then returns true, and the write can be sent again.
+    /// Stores the response's position in <see cref="RecentPosition"/>, for later writes. If the primary has refused
+    /// this attempt as outdated and no earlier attempt can have been applied, this write also adopts the response's
+    /// position. The method then returns true, and the write can be sent again.
     /// </summary>
     public bool TryRenew(ServerResponse response, Problem? problem)
     {
@@ -55,12 +56,15 @@ internal sealed class CallPosition(RecentPosition recent)
     }
 }
 
-/// <summary>Keeps the position in the last response to a write of this client. Thread-safe.</summary>
+/// <summary>
+/// Keeps the latest <c>Idempotency-Position</c> that this client has received in a response. Thread-safe.
+/// </summary>
 internal sealed class RecentPosition(TimeProvider time)
 {
-    // The primary refuses a position as outdated once idempotency records that were written after it have expired. It
-    // keeps a record at least 15 s longer than a call may take. So a position stays valid for a whole call if it is
-    // less than 15 s old when the call begins. This limit is 10 s, to stay safely below those 15 s.
+    // A new call uses a position of at most this age, so that the position does not become outdated during the call. A
+    // position is outdated once a later idempotency record has expired. The primary keeps each record at least 15 s
+    // longer than a call may take (see NodeSettings.ShortIdempotencyRetention in the server), and this age stays safely
+    // below that margin.
     private static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(10);
 
     private volatile Received? _last;

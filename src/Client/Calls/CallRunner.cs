@@ -5,12 +5,14 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Client;
 
-/// <summary>The result that a call parsed from a response, or none if the response is a failure.</summary>
+/// <summary>
+/// The result that a call's parser has read from a response, or <see cref="None"/> if the response is a failure.
+/// </summary>
 // This is a class, because a struct would make the runtime compile the generic async methods for each result type.
 internal sealed class ParsedResponse<T>
 {
-    // Null can be a valid result, such as "the key does not exist". So there is no implicit conversion from T: a parser
-    // that returned null to mean "no result" would then report that valid result.
+    // Null can be a valid result, such as "the key does not exist". There is no implicit conversion from T on purpose.
+    // With one, a parser that returned null to mean "no result" would report a valid result instead.
     public ParsedResponse(T value)
     {
         IsResult = true;
@@ -32,11 +34,13 @@ internal sealed class ParsedResponse<T>
 /// <param name="Status">The HTTP status, or null if the attempt ended with an exception.</param>
 internal sealed record Attempt<T>(ParsedResponse<T> Result, Failure? Failure, int? Status);
 
-/// <summary>Sends a call to one address after the other until it succeeds, cannot be retried or times out.</summary>
+/// <summary>
+/// Sends a call to one address after the other until the call succeeds, cannot be retried or times out.
+/// </summary>
 internal sealed partial class CallRunner : IDisposable
 {
-    // Larger bodies are sent with Expect: 100-continue (RFC 9110, section 10.1.1). Otherwise a server that rejects the
-    // request closes the connection during the upload, and its response is lost.
+    // Request bodies above this size are sent with Expect: 100-continue (RFC 9110, section 10.1.1). Otherwise a server
+    // that rejects the request closes the connection during the upload, and the server's response is lost.
     public const int LargeBodyBytes = 1 << 20;
 
     private readonly HttpMessageInvoker _http;
@@ -98,8 +102,8 @@ internal sealed partial class CallRunner : IDisposable
             {
                 int addressIndex = state.NextAddressIndex;
                 TimeSpan timeLimit = state.BeginAttempt();
-                // The attempt's limit is only for the start of the response. Its body may use the rest of the call's
-                // time.
+                // timeLimit applies only until the response begins. Reading the response's body may take the rest of
+                // the call's time.
                 TimeSpan extraTimeForBody = state.Remaining - timeLimit;
                 Attempt<T> attempt = await AttemptAsync(
                         call,
@@ -136,8 +140,8 @@ internal sealed partial class CallRunner : IDisposable
                 LogRetry(call.Operation, delayMs, state.Attempts, _endpoints[addressIndex], elapsedMs, failure.Text);
                 _options.OnRetry?.Invoke(new RetryInfo { Elapsed = clock.Elapsed, Reason = failure.Text });
 
-                // The cancellation token goes to WaitAsync and not to Task.Delay. A canceled call then ends on the
-                // thread that cancels it, whereas Task.Delay would continue on another thread.
+                // WaitAsync gets the cancellation token, so that a canceled call ends on the canceling thread. If
+                // Task.Delay got the cancellation token, this method would continue on another thread.
                 await Task.Delay(delay, Time, CancellationToken.None)
                     .WaitAsync(cancellationToken)
                     .ConfigureAwait(false);
@@ -148,8 +152,8 @@ internal sealed partial class CallRunner : IDisposable
                     state.AttemptTimeout *= 2;
                 }
 
-                // With less time than a timer can measure, another attempt would time out at once. That would only make
-                // the outcome of a write unknown.
+                // With less time than a timer can measure, another attempt would time out at once. Such an attempt
+                // could not succeed, but could make the outcome of a write unknown.
                 if (state.Remaining < Backoff.MinDelay)
                 {
                     throw Fail(call, state, operation);
@@ -175,7 +179,7 @@ internal sealed partial class CallRunner : IDisposable
 
     /// <summary>
     /// Makes one attempt of a call, at one address. The response must begin within <paramref name="timeLimit"/>. Once
-    /// it has begun, the deadline is extended by <paramref name="extraTimeForBody"/>.
+    /// the response has begun, the deadline is extended by <paramref name="extraTimeForBody"/>.
     /// </summary>
     public async Task<Attempt<T>> AttemptAsync<T>(
         Call call,
@@ -218,8 +222,8 @@ internal sealed partial class CallRunner : IDisposable
                         problem = await response.ReadProblemAsync(linked.Token).ConfigureAwait(false);
                     }
 
-                    // If the primary refused a write because its Idempotency-Position was missing or outdated, the
-                    // response has a new position. The write is then sent once more with it, within this attempt.
+                    // The primary refuses a write with a missing or outdated Idempotency-Position, and responds with a
+                    // new position. This attempt then sends the write once more, with the new position.
                     bool canResendWithNewPosition = call.Position?.TryRenew(response, problem) == true;
                     if (canResendWithNewPosition && !wasResent)
                     {
@@ -254,7 +258,7 @@ internal sealed partial class CallRunner : IDisposable
                 throw new OperationCanceledException("The operation was canceled.", e, cancellationToken);
             }
 
-            // The server cannot have applied a request whose body the client has not begun to send.
+            // The server cannot have applied the request before the client has begun to send the body.
             bool mayHaveArrived = isSent && (body is null || body.HasBegun);
             Failure failure = Failure.Of(e, mayHaveArrived, isTimeout: deadline.IsCancellationRequested);
             return new Attempt<T>(ParsedResponse<T>.None, failure, Status: null);
@@ -273,9 +277,9 @@ internal sealed partial class CallRunner : IDisposable
 
     private Call WithIdempotencyPosition(Call call)
     {
-        // Only a write with an idempotency key needs a position (see CallPosition). If the primary refuses the
-        // position, the write must be sent again, which is impossible with a single-use body. So such a write is sent
-        // without a position, and the server chooses one.
+        // Only a write with an idempotency key needs an Idempotency-Position (see CallPosition). If the primary refuses
+        // the position, the write must be sent again. A write with a single-use body cannot be sent again, so it has no
+        // position, and the server chooses a position for it.
         if (call.IdempotencyKey is null || call.HasSingleUseBody)
         {
             return call;
@@ -333,8 +337,9 @@ internal sealed partial class CallRunner : IDisposable
         string message = $"The operation '{call.Operation}' failed after {count}, at {address}: {failure.Text}";
         DiststoreException exception = failure.Kind switch
         {
-            // If an earlier attempt had been applied, the primary would have returned its outcome instead of evaluating
-            // this one. So the outcome is known, even if mayBeApplied is true.
+            // If an earlier attempt had been applied, the primary would have returned the stored outcome of that
+            // attempt, instead of evaluating and rejecting the last attempt. So the outcome is known, even if
+            // mayBeApplied is true.
             FailureKind.RejectedByPrimary => new DiststoreRequestException(message, failure.Cause),
             _ when mayBeApplied => new DiststoreOutcomeUnknownException(
                 $"{message.TrimEnd('.')}. One of the attempts may have been applied, or may still be.",
@@ -370,7 +375,7 @@ internal sealed partial class CallRunner : IDisposable
         if (content is null && call.RetryCondition != RetryCondition.Always)
         {
             // SocketsHttpHandler resends a request without a body when a pooled connection breaks, whatever the method.
-            // An empty body prevents that for writes.
+            // So a write without a body gets an empty body. (RetryCondition.Always marks a read, which may be resent.)
             content = new ByteArrayContent([]);
         }
 
@@ -398,7 +403,8 @@ internal sealed partial class CallRunner : IDisposable
         }
 
         call.Position?.AddTo(request);
-        // Tells the cluster that no retry follows after the call's timeout, so it can forget the idempotency key early.
+        // Tells the cluster that no retry follows after the call's timeout, so the cluster can forget the idempotency
+        // key early.
         if (call.HasShortLivedIdempotencyKey)
         {
             double seconds = Math.Ceiling((call.Timeout ?? _options.Timeout).TotalSeconds);

@@ -1,11 +1,13 @@
 namespace Diststore.Client;
 
-/// <summary>Selects the address for a call. All calls use the same address until it fails. Thread-safe.</summary>
+/// <summary>
+/// Selects the address for a call. All calls use the same address until an attempt at that address fails. Thread-safe.
+/// </summary>
 internal sealed class EndpointSelector
 {
     /// <summary>
-    /// With <see cref="AddressOrder.AsListed"/>, the first address is preferred. After it has failed, one call tries it
-    /// again each time that this delay has passed.
+    /// With <see cref="AddressOrder.AsListed"/>, the first address is preferred. After that address has failed, this is
+    /// the interval at which a single call tries the address again.
     /// </summary>
     public static readonly TimeSpan ReturnDelay = TimeSpan.FromSeconds(10);
 
@@ -14,7 +16,9 @@ internal sealed class EndpointSelector
     private readonly TimeProvider _time;
 
     private int _currentIndex;
-    private long _firstAddressFailedAt; // timestamp of its last failure, or of the last call that retried it
+
+    // The timestamp at which the first address last failed, or at which a call last began to try that address again.
+    private long _returnDelayStartedAt;
 
     public EndpointSelector(DiststoreClientOptions options)
     {
@@ -37,19 +41,22 @@ internal sealed class EndpointSelector
     public int SelectForNewCall()
     {
         int current = CurrentIndex;
-        long failedAt = Volatile.Read(ref _firstAddressFailedAt);
-        bool shouldRetryFirst = _prefersFirstAddress && current != 0 && _time.GetElapsedTime(failedAt) >= ReturnDelay;
+        long delayStartedAt = Volatile.Read(ref _returnDelayStartedAt);
+        bool shouldRetryFirst =
+            _prefersFirstAddress && current != 0 && _time.GetElapsedTime(delayStartedAt) >= ReturnDelay;
         if (!shouldRetryFirst)
         {
             return current;
         }
 
-        // Only the call that updates the timestamp tries the first address. The others continue with the current one.
-        long previous = Interlocked.CompareExchange(ref _firstAddressFailedAt, _time.GetTimestamp(), failedAt);
-        return previous == failedAt ? 0 : current;
+        // Only the call that updates the timestamp tries the first address. Other calls stay with the current address.
+        long previous = Interlocked.CompareExchange(ref _returnDelayStartedAt, _time.GetTimestamp(), delayStartedAt);
+        return previous == delayStartedAt ? 0 : current;
     }
 
-    /// <summary>Reports that an address responded. If it is the preferred first one, all calls return to it.</summary>
+    /// <summary>
+    /// Reports that an address responded. If that is the preferred first address, all calls use it again.
+    /// </summary>
     public void ReportSuccess(int index)
     {
         if (_prefersFirstAddress && index == 0 && CurrentIndex != 0)
@@ -58,26 +65,29 @@ internal sealed class EndpointSelector
         }
     }
 
-    /// <summary>Reports that an address failed, and returns the index of the one to try now.</summary>
+    /// <summary>Reports that an address failed, and returns the index of the address to try now.</summary>
     public int ReportFailureAndSelectNext(int failedIndex)
     {
         if (failedIndex == 0)
         {
-            Volatile.Write(ref _firstAddressFailedAt, _time.GetTimestamp());
+            Volatile.Write(ref _returnDelayStartedAt, _time.GetTimestamp());
         }
 
         int next = (failedIndex + 1) % _addresses.Length;
 
-        // If another call has already moved on, this call uses the address that the other one chose.
+        // If another call has already changed the current address, this call uses that new address.
         int current = Interlocked.CompareExchange(ref _currentIndex, next, failedIndex);
         return current == failedIndex ? next : current;
     }
 
-    /// <summary>Appends a target (a path and query) to the address with this index, without normalizing it.</summary>
+    /// <summary>
+    /// Appends a target (a path and query) to the address with this index. The target is not normalized.
+    /// </summary>
     public Uri Resolve(int index, string target) =>
         new(_addresses[index].GetLeftPart(UriPartial.Path).TrimEnd('/') + target, RawTarget);
 
-    // Otherwise Uri would remove dot segments, also encoded ones, and decode unreserved characters.
+    // Without this option, Uri would remove the path segments "." and "..", even if they are percent-encoded, and would
+    // decode unreserved characters.
     private static readonly UriCreationOptions RawTarget = new()
     {
         DangerousDisablePathAndQueryCanonicalization = true,

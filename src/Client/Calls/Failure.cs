@@ -20,7 +20,7 @@ internal enum FailureKind
 
     /// <summary>
     /// The primary evaluated the request and rejected it. So no earlier attempt was applied either: the primary would
-    /// have found its idempotency record, and returned that outcome.
+    /// have found the idempotency record of such an attempt, and returned the recorded outcome.
     /// </summary>
     RejectedByPrimary = 4,
 
@@ -46,7 +46,7 @@ internal sealed record Failure(FailureKind Kind, string Text)
 
     public Exception? Cause { get; init; }
 
-    /// <summary>Indicates whether the attempt timed out, so that the failure does not tell the reason.</summary>
+    /// <summary>Indicates whether the attempt timed out. Such a failure does not tell what is wrong.</summary>
     public bool IsTimeout { get; init; }
 
     public TimeSpan? RetryAfter { get; init; }
@@ -56,7 +56,7 @@ internal sealed record Failure(FailureKind Kind, string Text)
         Kind is FailureKind.Unknown or FailureKind.InvalidResponse or FailureKind.ResponseTooLarge;
 
     /// <summary>
-    /// The <c>error.type</c> tag of metrics and activities. It has few distinct values, unlike the text.
+    /// The <c>error.type</c> tag of metrics and activities. The tag has few distinct values, unlike <see cref="Text"/>.
     /// </summary>
     public string ErrorType
     {
@@ -88,14 +88,15 @@ internal sealed record Failure(FailureKind Kind, string Text)
             or DiststoreProblem.NoSuchKey
             or DiststoreProblem.Conflict
             or DiststoreProblem.OverQuota => FailureKind.RejectedByPrimary,
-            // Any other problem code. That includes IdempotencyKeyReused, which is no proof that earlier attempts
-            // failed: if the caller's stream changed between two attempts, the first one may have been applied.
+            // Any other problem code. IdempotencyKeyReused belongs here and not to RejectedByPrimary, because an
+            // earlier attempt may have been applied: the server also sends this code if the content of the caller's
+            // stream changed between two attempts.
             not null => FailureKind.NotEvaluated,
             // A response without a problem code comes from a proxy, or answers a HEAD request and so has no body. A
             // node sends Retry-After only if it has applied nothing.
             null when response.Status >= 500 && response.IsFromNode && response.RetryAfter is not null =>
                 FailureKind.NothingDone,
-            // A server error, or a success status that the call did not accept as its result.
+            // A server error, or a success status that the call's parser did not accept as a result.
             null when response.Status is >= 500 or < 300 => FailureKind.Unknown,
             null => FailureKind.NotEvaluated,
         };
@@ -113,16 +114,16 @@ internal sealed record Failure(FailureKind Kind, string Text)
 
     /// <summary>Classifies an exception.</summary>
     /// <param name="error">The exception.</param>
-    /// <param name="isSent">Indicates whether the request may have been sent.</param>
+    /// <param name="mayHaveArrived">Indicates whether the request may have reached the server.</param>
     /// <param name="isTimeout">Indicates whether the attempt timed out.</param>
-    public static Failure Of(Exception error, bool isSent, bool isTimeout)
+    public static Failure Of(Exception error, bool mayHaveArrived, bool isTimeout)
     {
         if (error is ResponseTooLargeException)
         {
             return Create(FailureKind.ResponseTooLarge, error.Message, error);
         }
 
-        if (!isSent)
+        if (!mayHaveArrived)
         {
             string text = isTimeout ? "The request could not be sent in time." : TextOf(error);
             return Create(FailureKind.NotSent, text, error);
@@ -133,7 +134,7 @@ internal sealed record Failure(FailureKind Kind, string Text)
             return Create(FailureKind.Unknown, TimeoutText, new TimeoutException(TimeoutText, error));
         }
 
-        // SocketsHttpHandler throws this when its ConnectTimeout expires.
+        // SocketsHttpHandler throws this pair of exceptions when its ConnectTimeout expires.
         if (error is OperationCanceledException { InnerException: TimeoutException connectTimeout })
         {
             return Create(FailureKind.NotSent, connectTimeout.Message, error);
@@ -164,7 +165,8 @@ internal sealed record Failure(FailureKind Kind, string Text)
 
     private static string TextOf(Exception error)
     {
-        // The message of a failed TLS handshake only refers to the inner exception.
+        // For a failed TLS handshake, the outer exception's message gives no reason. The inner exception has the
+        // reason.
         bool isTlsError = error is HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError };
         return isTlsError && error.InnerException is { } inner ? inner.Message : error.Message;
     }

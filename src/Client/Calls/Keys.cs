@@ -30,7 +30,7 @@ internal static class Keys
         CheckNoNul(key, nameof(key));
     }
 
-    /// <summary>Throws if no valid key can begin with the prefix.</summary>
+    /// <summary>Throws if a key prefix has a character that is invalid in a key.</summary>
     public static void CheckPrefix(string prefix)
     {
         ArgumentNullException.ThrowIfNull(prefix);
@@ -38,11 +38,12 @@ internal static class Keys
         CheckNoNul(prefix, nameof(prefix));
     }
 
-    /// <summary>Encodes a key as one segment of a path.</summary>
+    /// <summary>Encodes a key as one segment of a URL's path.</summary>
     public static string ToSegment(string key)
     {
         Check(key);
-        // Proxies would resolve the segments "." and "..", as in a file path. So their dots are encoded.
+        // Proxies would resolve the segments "." and "..", as in a file path. So the dots of these two keys are
+        // percent-encoded.
         return key is "." or ".." ? key.Replace(".", "%2E", StringComparison.Ordinal) : Escape(key);
     }
 

@@ -1,25 +1,25 @@
 namespace Diststore.Client;
 
 /// <summary>The state of one call across its attempts. Not thread-safe.</summary>
-internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddress)
+internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddressIndex)
 {
     private TimeSpan _lastAttemptTimeLimit;
     private FailureAtAddress? _lastFailure;
 
-    // The latest failure that tells why the call fails. A timeout does not, and a failure to connect does not replace a
-    // server's response.
+    // The latest failure that gives a reason why the call fails. A timeout gives no reason, and is never stored here. A
+    // failure to send the request does not replace a stored error response of a server.
     private FailureAtAddress? _mostInformativeFailure;
 
     /// <summary>The number of attempts that have begun.</summary>
     public int Attempts { get; private set; }
 
     /// <summary>The index of the address for the next attempt.</summary>
-    public int NextAddressIndex { get; set; } = firstAddress;
+    public int NextAddressIndex { get; set; } = firstAddressIndex;
 
     /// <summary>The time that the call has left.</summary>
     public TimeSpan Remaining { get; set; } = timeout;
 
-    /// <summary>The time that an attempt gets if the call has enough left.</summary>
+    /// <summary>The time limit of an attempt, unless <see cref="Remaining"/> is shorter.</summary>
     public TimeSpan AttemptTimeout { get; set; }
 
     /// <summary>True if the call is a write, and one of its attempts may have been applied.</summary>
@@ -54,8 +54,8 @@ internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddress)
     {
         FailureAtAddress last = _lastFailure ?? throw new InvalidOperationException("No attempt has failed.");
 
-        // The last attempt may have had less than its usual time, because the call's time was nearly over. Its timeout
-        // then says little about the server.
+        // The last attempt may have had less than its usual time, because the call's time was nearly over. A timeout of
+        // that attempt says little about the server.
         bool wasCutShort = last.Failure.IsTimeout && _lastAttemptTimeLimit < AttemptTimeout;
         if (wasCutShort || HasMoreInformativeFailureThan(last.Failure))
         {
@@ -65,7 +65,7 @@ internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddress)
         return last;
     }
 
-    // The response of one server explains more than the failure to reach another one.
+    // An error response from one server explains more than a failure to reach another server.
     private bool HasMoreInformativeFailureThan(Failure failure) =>
         failure.Kind == FailureKind.NotSent && _mostInformativeFailure?.Failure.Status is not null;
 }

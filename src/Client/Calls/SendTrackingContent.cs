@@ -3,8 +3,8 @@ using System.Net;
 namespace Diststore.Client;
 
 /// <summary>
-/// Wraps a request's body, and records whether the client has begun to send it. Before that, the server cannot have
-/// applied the request.
+/// Wraps a request's body, and records whether the client has begun to send the body. Until sending begins, the server
+/// cannot have applied the request.
 /// </summary>
 internal sealed class SendTrackingContent : HttpContent
 {

@@ -7,7 +7,9 @@ using System.Text.Json.Serialization.Metadata;
 namespace Diststore.Client;
 
 /// <summary>A problem response (RFC 9457).</summary>
-/// <param name="Code">The problem's type without its prefix: one of <see cref="DiststoreProblem"/>.</param>
+/// <param name="Code">
+/// The problem's type without <see cref="TypePrefix"/>: a constant of <see cref="DiststoreProblem"/>.
+/// </param>
 /// <param name="Detail">The description.</param>
 /// <param name="Failed">The indexes of the failed conditions of a transaction.</param>
 internal sealed record Problem(string Code, string? Detail, int[] Failed)
@@ -84,8 +86,9 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
         ApiJson.Parse(await ReadAsync(cancellationToken).ConfigureAwait(false), type);
 
     /// <summary>
-    /// Reads the problem of an error response, or returns null if it has none. Most routes send it as JSON. The plain
-    /// routes, such as <c>/get</c>, send the code in a header and the description as text.
+    /// Reads the problem of an error response, or returns null if the response has no problem. Most routes send the
+    /// problem as JSON. Some routes, such as <c>/get</c>, send the problem code in a header and the description as
+    /// text.
     /// </summary>
     public async ValueTask<Problem?> ReadProblemAsync(CancellationToken cancellationToken)
     {
@@ -113,7 +116,10 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
         return stream;
     }
 
-    /// <summary>Disposes the response, unless <see cref="OpenAsync"/> has passed that duty to its caller.</summary>
+    /// <summary>
+    /// Disposes the response, unless <see cref="OpenAsync"/> was called. The caller of that method disposes the
+    /// response itself.
+    /// </summary>
     public void DisposeUnlessBodyIsOpened()
     {
         if (!_isBodyOpened)
@@ -146,7 +152,7 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
         Stream stream = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
         await using var _ = stream.ConfigureAwait(false);
         // One byte more than the announced length. Otherwise the complete body would fill the buffer, and the loop
-        // would enlarge it only to see the end of the stream.
+        // would enlarge the buffer only to see the end of the stream.
         byte[] body = new byte[Length is { } length ? length + 1 : InitialBufferBytes];
         int filled = 0;
         while (true)

@@ -1,8 +1,8 @@
 namespace Diststore.Client;
 
 /// <summary>
-/// The highest sequence among the writes of a session. The session's reads send it as their minimum, so that they show
-/// those writes. Thread-safe.
+/// Keeps the highest log sequence among the writes of a session. Each read of the session sends this sequence in the
+/// header <c>Diststore-Min-Sequence</c>, so that the read shows those writes. Thread-safe.
 /// </summary>
 internal sealed class Session(long sequence)
 {
@@ -11,7 +11,8 @@ internal sealed class Session(long sequence)
     public long Sequence => Interlocked.Read(ref _sequence);
 
     /// <summary>
-    /// Raises the sequence to that of an acknowledged write. Null, for a call that wrote nothing, is ignored.
+    /// Raises <see cref="Sequence"/> to the sequence of an acknowledged write. Null, for a call that wrote nothing, is
+    /// ignored.
     /// </summary>
     public void RecordWrite(long? sequence)
     {

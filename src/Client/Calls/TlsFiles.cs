@@ -4,11 +4,11 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Diststore.Client;
 
-/// <summary>Reads the certificates that the options name.</summary>
+/// <summary>Reads the certificate files that are set in the client's options.</summary>
 internal static class TlsFiles
 {
     /// <summary>Sets the trusted CAs and the client's certificate.</summary>
-    /// <exception cref="ArgumentException">A file has no valid certificate or key.</exception>
+    /// <exception cref="ArgumentException">A file has no valid certificate or private key.</exception>
     /// <exception cref="IOException">A file cannot be read.</exception>
     public static void Apply(DiststoreClientOptions options, SslClientAuthenticationOptions tls)
     {

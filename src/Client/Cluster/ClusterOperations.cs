@@ -2,7 +2,9 @@ using System.Globalization;
 
 namespace Diststore.Client;
 
-/// <summary>Operations on a cluster. A change with an unknown outcome is not retried.</summary>
+/// <summary>
+/// Operations on a cluster. An operation that changes the cluster is not retried if its outcome is unknown.
+/// </summary>
 public sealed class ClusterOperations
 {
     private const string Path = "/v1/cluster";
@@ -40,14 +42,18 @@ public sealed class ClusterOperations
     /// <summary>Moves the role of a master to another node.</summary>
     /// <param name="node">The master's name, or null for the node that responds.</param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
-    /// <exception cref="DiststoreRequestException">The node is not a master, or none can take its role.</exception>
+    /// <exception cref="DiststoreRequestException">
+    /// The node is not a master, or no other node can take over the role.
+    /// </exception>
     public Task<ClusterState> StepDownAsync(string? node = null, CancellationToken cancellationToken = default)
     {
         string query = node is null ? "" : $"?node={Keys.Escape(node)}";
         return ChangeAsync("step_down", $"{Path}/step-down{query}", cancellationToken);
     }
 
-    /// <summary>Reserves the role of a master that will be stopped, so that no other node replaces it.</summary>
+    /// <summary>
+    /// Reserves the role of a master that will be stopped, so that no other node replaces that master.
+    /// </summary>
     /// <param name="node">The master's name.</param>
     /// <param name="duration">Up to one day, in whole seconds. Zero ends the reservation.</param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
@@ -69,7 +75,9 @@ public sealed class ClusterOperations
 
     /// <summary>Makes a node the primary of a new history. Acknowledged writes may be lost.</summary>
     /// <param name="node">The node's name.</param>
-    /// <param name="acceptDataLoss">If false, the cluster refuses and describes each node's data.</param>
+    /// <param name="acceptDataLoss">
+    /// If false, the cluster refuses the election, and the refusal describes each node's data.
+    /// </param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
     /// <exception cref="DiststoreRequestException">The cluster refuses the election.</exception>
     public Task<ClusterState> ForceElectionAsync(
@@ -112,7 +120,7 @@ public sealed class ClusterOperations
         }
     }
 
-    /// <summary>Returns the latest events, the newest first. For the command line.</summary>
+    /// <summary>Returns the latest events, the newest first. Only the command-line program uses this method.</summary>
     internal Task<ClusterEvent[]> GetEventsAsync(int limit, CancellationToken cancellationToken)
     {
         string target = string.Create(CultureInfo.InvariantCulture, $"/v1/events?limit={limit}");

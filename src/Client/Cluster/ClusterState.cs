@@ -3,7 +3,9 @@ using System.Text.Json.Serialization;
 namespace Diststore.Client;
 
 /// <summary>The masters and all live nodes, as known to the node that responded.</summary>
-/// <param name="Masters">The masters. Null until the first request triggers their election.</param>
+/// <param name="Masters">
+/// The masters. Null before the first election, which the first request to a new cluster triggers.
+/// </param>
 /// <param name="Nodes">The live nodes.</param>
 public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState> Nodes)
 {
@@ -13,17 +15,19 @@ public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState
     /// <summary>The reason why writes are refused, as text without a final period.</summary>
     public string? WritesRefusedBecause { get; init; }
 
-    /// <summary>Indicates whether the registry can store a new view. Otherwise a lost master is not replaced.</summary>
+    /// <summary>
+    /// Indicates whether the registry can store a new view. If the registry cannot, a lost master is not replaced.
+    /// </summary>
     [JsonPropertyName("registryReachable")]
     public bool IsRegistryReachable { get; init; } = true;
 
-    /// <summary>The reason why no failover is possible, as text, or null if one is possible.</summary>
+    /// <summary>The reason why no failover is possible, as text, or null if a failover is possible.</summary>
     public string? NoFailoverBecause { get; init; }
 
     /// <summary>The problems that operators should act on, such as a certificate that expires soon.</summary>
     public IReadOnlyList<string> Warnings
     {
-        // The deserializer sets null if the response lacks this member. The same holds for the other lists.
+        // The deserializer sets null if the response lacks this member. The same holds for the lists in MastersState.
         get => field ?? [];
         init;
     }
@@ -35,7 +39,7 @@ public sealed record MastersState
     /// <summary>A member of the API's response that is always 0. It carries no information.</summary>
     public required long Number { get; init; }
 
-    /// <summary>The epoch of the view of the masters. It grows with each view.</summary>
+    /// <summary>The epoch of the current view. Each new view has a higher epoch.</summary>
     public required long Epoch { get; init; }
 
     /// <summary>The name of the primary.</summary>
@@ -68,10 +72,10 @@ public sealed record MastersState
 
 /// <summary>A master that is missing.</summary>
 /// <param name="Name">The name.</param>
-/// <param name="Since">The time since which it is missing.</param>
+/// <param name="Since">The time at which the master went missing.</param>
 public sealed record MissingNode(string Name, DateTimeOffset? Since)
 {
-    /// <summary>Indicates whether an operator announced that it stops for a while.</summary>
+    /// <summary>Indicates whether an operator announced that the master will be stopped for a while.</summary>
     [JsonPropertyName("maintenance")]
     public bool IsInMaintenance { get; init; }
 }

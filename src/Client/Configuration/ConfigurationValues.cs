@@ -8,7 +8,9 @@ namespace Diststore.Client;
 /// <summary>Converts entries to the keys and values of a configuration.</summary>
 internal static class ConfigurationValues
 {
-    /// <summary>Converts all entries. If two keys differ only in their case, the later one counts.</summary>
+    /// <summary>
+    /// Converts all entries. If two keys differ only in upper and lower case, the value of the later entry is used.
+    /// </summary>
     /// <exception cref="FormatException">A value with the media type of JSON is not valid JSON.</exception>
     public static Dictionary<string, string?> Of(IEnumerable<DiststoreEntry> entries, string prefix)
     {
@@ -63,7 +65,8 @@ internal static class ConfigurationValues
     }
 
     /// <summary>
-    /// Adds a JSON value under a configuration key. Members and elements get their own keys below it.
+    /// Adds a JSON value under a configuration key. Each JSON member or array element gets a child key of that
+    /// configuration key.
     /// </summary>
     private static void Add(Dictionary<string, string?> values, string configKey, JsonElement json)
     {

@@ -7,22 +7,22 @@ public static class DiststoreConfigurationExtensions
 {
     private const string Section = "Diststore";
 
-    /// <summary>Adds all keys with a prefix, and follows their changes.</summary>
+    /// <summary>Adds all keys with a prefix to the configuration, and keeps their values current.</summary>
     /// <remarks>
     /// With the prefix <c>config/app/</c>, the key <c>config/app/Logging/Level</c> becomes <c>Logging:Level</c>. The
-    /// members of a value with the media type <c>application/json</c> become keys below it, as in
-    /// <c>appsettings.json</c>.
+    /// members of a value with the media type <c>application/json</c> become child keys of the value's configuration
+    /// key, as in <c>appsettings.json</c>.
     /// </remarks>
-    /// <param name="builder">The configuration. Sources that are added later override the values.</param>
-    /// <param name="prefix">The prefix. It must end with a slash.</param>
+    /// <param name="builder">The configuration. Sources that are added later override the cluster's values.</param>
+    /// <param name="prefix">The key prefix. It must end with a slash.</param>
     /// <param name="configure">
-    /// Changes the options. By default the addresses, the token and the certificate files come from the section
+    /// Changes the options. By default the addresses, the bearer token and the certificate files come from the section
     /// <c>Diststore</c> of the sources that were added before.
     /// </param>
     /// <exception cref="ArgumentException">The prefix or an option is invalid.</exception>
     /// <exception cref="InvalidOperationException">
     /// The values could not be read, and are not optional. Thrown when the configuration is built; a
-    /// <see cref="ConfigurationManager"/> does that at once.
+    /// <see cref="ConfigurationManager"/> builds it during this call.
     /// </exception>
     public static IConfigurationBuilder AddDiststore(
         this IConfigurationBuilder builder,
@@ -60,7 +60,7 @@ public static class DiststoreConfigurationExtensions
         return builder.Add(new DiststoreConfigurationSource(prefix, options));
     }
 
-    // Does not use the configuration binder, because that needs reflection.
+    // Does not use the configuration binder, because the binder needs reflection.
     private static void Read(IConfigurationSection section, DiststoreClientOptions client)
     {
         foreach (IConfigurationSection address in section.GetSection(nameof(client.Addresses)).GetChildren())

@@ -1,6 +1,6 @@
 namespace Diststore.Client;
 
-/// <summary>Options of <c>AddDiststore</c> for a configuration.</summary>
+/// <summary>Options of the configuration source that <c>AddDiststore</c> adds.</summary>
 public sealed class DiststoreConfigurationOptions
 {
     /// <summary>
@@ -9,14 +9,15 @@ public sealed class DiststoreConfigurationOptions
     public DiststoreClientOptions Client { get; } = new();
 
     /// <summary>
-    /// Indicates whether the application can start if the values cannot be read in time. Then it starts with those of
-    /// <see cref="LastKnownFile"/>, or without values. The default is false: the start fails.
+    /// Indicates whether the application can start if the configuration values cannot be read from the cluster in time.
+    /// The application then starts with the values in <see cref="LastKnownFile"/>, or without values. The default is
+    /// false: the start fails.
     /// </summary>
     public bool Optional { get; set; }
 
     /// <summary>
-    /// A file that the provider writes after each change, or null for none. It contains all values, also secrets. Only
-    /// the user of the process can read it.
+    /// A file in which the configuration provider saves all values after each change, or null for no file. The values
+    /// include any secrets, so only the user of the process can read the file.
     /// </summary>
     public string? LastKnownFile { get; set; }
 
@@ -26,9 +27,9 @@ public sealed class DiststoreConfigurationOptions
     public TimeSpan StartTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Called when the values cannot be followed or used, or the file cannot be read or written. The provider keeps the
-    /// last values and tries again. The callback must not throw. Without one, the provider writes a line to standard
-    /// error.
+    /// Called when the watch of the keys fails, a value is invalid, or <see cref="LastKnownFile"/> cannot be read or
+    /// written. The configuration provider keeps the last values and tries again. The callback must not throw. Without
+    /// a callback, the provider writes a line to standard error.
     /// </summary>
     public Action<Exception>? OnError { get; set; }
 }

@@ -4,12 +4,13 @@ using Microsoft.Extensions.Configuration;
 namespace Diststore.Client;
 
 /// <summary>
-/// Follows the keys with a prefix. Readers always see a complete state: each change replaces all values at once.
+/// Provides the entries under a key prefix as configuration values, and keeps the values current with a watch. Readers
+/// always see a complete state: each change replaces all values at once.
 /// </summary>
 internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, IDisposable
 {
-    // The writes of a transaction arrive as separate changes. So that the application does not see only some of them,
-    // the provider publishes new values only after no change has arrived for this time.
+    // The writes of a transaction arrive as separate changes. The application should not see only a part of a
+    // transaction. So the provider publishes new values only after a pause of this length between changes.
     private static readonly TimeSpan QuietTime = TimeSpan.FromMilliseconds(50);
 
     // If changes keep arriving, the provider publishes the values after this time anyway.
@@ -54,7 +55,8 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
             Dictionary<string, string?> values = ReadLastKnown();
             lock (_lock)
             {
-                // The cluster's values may have arrived meanwhile. Those from the file must not replace them.
+                // The cluster's values may have arrived meanwhile. The values from the last-known file must not replace
+                // the cluster's values.
                 if (!_hasValuesFromCluster)
                 {
                     Data = values;
@@ -100,7 +102,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         }
         catch (Exception e) when (e is JsonException or ArgumentException or IOException or UnauthorizedAccessException)
         {
-            // The file is damaged, or has two keys that differ only in their case.
+            // The file is unreadable or damaged, or has two keys that differ only in upper and lower case.
             Report(e);
             return [];
         }
@@ -112,7 +114,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         {
             try
             {
-                await FollowOnceAsync().ConfigureAwait(false);
+                await FollowUntilFailureAsync().ConfigureAwait(false);
             }
             catch (Exception) when (_stop.IsCancellationRequested)
             {
@@ -120,7 +122,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
             }
             catch (Exception e)
             {
-                // An unavailable cluster may come back, so Load keeps waiting. Any other failure ends its wait.
+                // An unavailable cluster may come back, so Load keeps waiting. Any other failure ends the wait in Load.
                 if (e is not DiststoreUnavailableException)
                 {
                     _firstValuesLoaded.TrySetException(e);
@@ -135,10 +137,10 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
     /// <summary>
     /// Follows the changes until the watch fails, and publishes the values after each burst of changes.
     /// </summary>
-    private async Task FollowOnceAsync()
+    private async Task FollowUntilFailureAsync()
     {
-        // A configuration ignores the case of keys, so of two keys that differ only in their case the later one counts.
-        // Sorting makes that choice independent of the order of the changes.
+        // If two keys differ only in upper and lower case, ConfigurationValues.Of uses the later entry. The entries are
+        // sorted, so that the result does not depend on the order in which the changes arrived.
         var entries = new SortedDictionary<string, DiststoreEntry>(StringComparer.Ordinal);
         bool hasAllEntries = false;
         long? unpublishedSince = null; // the timestamp of the oldest change that is not published
@@ -210,7 +212,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         }
         catch (FormatException e)
         {
-            // An entry has invalid JSON. The configuration keeps all its previous values until that is corrected.
+            // An entry has invalid JSON. The configuration keeps all its previous values until the entry is corrected.
             _firstValuesLoaded.TrySetException(e);
             Report(e);
             return;
@@ -218,7 +220,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
 
         lock (_lock)
         {
-            // A change can leave all values as they are, for example if it only sets an expiry.
+            // A change can leave all values as they are, for example a change that only sets an expiry.
             bool isUnchanged = _hasValuesFromCluster && Data.Count == values.Count && !values.Except(Data).Any();
             if (isUnchanged)
             {

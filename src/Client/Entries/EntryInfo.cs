@@ -21,7 +21,9 @@ public sealed record EntryInfo
     /// <summary>The size of the value in bytes, or null if the response does not include it.</summary>
     public long? Size { get; init; }
 
-    /// <summary>The time of expiry, or null if there is none or only <see cref="ExpiresIn"/> is known.</summary>
+    /// <summary>
+    /// The time of expiry. Null if the entry does not expire, or if only <see cref="ExpiresIn"/> is known.
+    /// </summary>
     public DateTimeOffset? ExpiresAt { get; init; }
 
     /// <summary>The time until expiry, rounded up to seconds. Only set by reads of a single key.</summary>

@@ -4,7 +4,7 @@ using System.Text.Json;
 
 namespace Diststore.Client;
 
-/// <summary>Reads through any node.</summary>
+/// <summary>Reads entries. Any node can serve these reads.</summary>
 internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan readTimeout)
 {
     public const string KeyPath = "/v1/kv/";
@@ -135,8 +135,8 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
     {
         foreach (string[] chunk in keys.Chunk(MaxKeysPerRequest))
         {
-            // The server limits the size of a response, so it may return the entries of only the first keys. The loop
-            // then requests the rest.
+            // The server limits the size of a response, so a response may have the entries of only the first keys. The
+            // loop then requests the rest.
             int keysRead = 0;
             while (keysRead < chunk.Length)
             {

@@ -5,14 +5,15 @@ namespace Diststore.Client;
 /// <summary>An opaque version of an entry. Versions can only be compared for equality.</summary>
 public readonly record struct EntryVersion
 {
-    // A generous limit for the text of a version. The versions of servers have about a dozen characters.
+    // A generous limit for the text of a version. Real versions have about a dozen characters.
     private const int MaxCharacters = 100;
 
     private readonly string? _text;
 
     private EntryVersion(string text) => _text = text;
 
-    // Servers use a log position as the version. Null for any other form, which a later release may introduce.
+    // Servers use a log position as the version. Null if the version has another form, which a later release of the
+    // server may introduce.
     internal (long Epoch, long Sequence)? Position
     {
         get
@@ -55,7 +56,7 @@ public readonly record struct EntryVersion
     /// <summary>Returns the version as text, or an empty string for the default value.</summary>
     public override string ToString() => _text ?? "";
 
-    // Returns the version in quotes, as HTTP's ETag and If-Match headers have it (RFC 9110, section 8.8.3).
+    // Returns the version in quotes, which is the form in HTTP's ETag and If-Match headers (RFC 9110, section 8.8.3).
     internal string ToEntityTag()
     {
         ThrowIfDefault();

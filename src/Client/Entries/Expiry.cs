@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Diststore.Client;
 
-/// <summary>The expiry of a value. The value is deleted at that time by the primary's clock.</summary>
+/// <summary>The expiry of a value. The primary's clock decides when the value has expired and is deleted.</summary>
 public readonly record struct Expiry
 {
     private static readonly TimeSpan MaxTimeToLive = TimeSpan.FromSeconds(3_153_600_000); // 100 years
@@ -19,7 +19,10 @@ public readonly record struct Expiry
     /// <summary>The value does not expire.</summary>
     public static Expiry Never => default;
 
-    /// <summary>Expires a value some time after the write is applied, up to 100 years of 365 days.</summary>
+    /// <summary>
+    /// Expires a value when a time to live has passed since the write was applied. The maximum is 100 years of 365
+    /// days.
+    /// </summary>
     public static Expiry After(TimeSpan timeToLive)
     {
         if (timeToLive <= TimeSpan.Zero || timeToLive > MaxTimeToLive)
@@ -44,14 +47,16 @@ public readonly record struct Expiry
     public static Expiry FromTimeSpan(TimeSpan timeToLive) => After(timeToLive);
 
     /// <summary>
-    /// The time to live in seconds, as the API's <c>ttl</c>. Null unless <see cref="After"/> made this.
+    /// The time to live in seconds, as the API's <c>ttl</c>. Null unless <see cref="After"/> created this expiry.
     /// </summary>
     internal string? TimeToLiveText =>
         _timeToLive is { } timeToLive
             ? ((decimal)timeToLive.Ticks / TimeSpan.TicksPerSecond).ToString("0.#######", CultureInfo.InvariantCulture)
             : null;
 
-    /// <summary>The time of expiry, as the API's <c>expiresAt</c>. Null unless <see cref="At"/> made this.</summary>
+    /// <summary>
+    /// The time of expiry, as the API's <c>expiresAt</c>. Null unless <see cref="At"/> created this expiry.
+    /// </summary>
     internal string? ExpiresAtText =>
         _expiresAt?.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 }

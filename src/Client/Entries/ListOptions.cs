@@ -1,6 +1,6 @@
 namespace Diststore.Client;
 
-/// <summary>Options of a list.</summary>
+/// <summary>Options of a listing of keys.</summary>
 public sealed record ListOptions : CallOptions
 {
     /// <summary>The maximum page size.</summary>

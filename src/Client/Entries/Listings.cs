@@ -23,7 +23,10 @@ internal sealed class Listings(CallRunner runner, Session? session)
         CancellationToken cancellationToken
     ) => ListPagesAsync(prefix, options, includeValues: true, ToEntry, cancellationToken);
 
-    /// <summary>Reads one page of the entries that a watch selects, as puts.</summary>
+    /// <summary>
+    /// Reads one page of the entries that a watch selects. Each entry is returned as a change of the kind
+    /// <see cref="ChangeKind.Put"/>.
+    /// </summary>
     public async Task<ListPage<Change>> ReadPageAsync(
         WatchOptions watch,
         string? after,
@@ -31,7 +34,8 @@ internal sealed class Listings(CallRunner runner, Session? session)
         CancellationToken cancellationToken
     )
     {
-        // For a single key, a page of one entry is enough: the key sorts before all longer keys that begin with it.
+        // For a single key, a page of one entry is enough: the key sorts before all longer keys that have it as their
+        // prefix.
         var options = new ListOptions { PageSize = watch.Key is null ? ListOptions.MaxPageSize : 1, Timeout = timeout };
         string? keyOrPrefix = watch.Key ?? watch.Prefix;
         string prefix = keyOrPrefix ?? "";
@@ -49,7 +53,8 @@ internal sealed class Listings(CallRunner runner, Session? session)
             return page;
         }
 
-        // The page may hold a longer key that only begins with the watched one. No further page can have the key.
+        // If the watched key does not exist, the page may hold a longer key with that prefix. No further page can have
+        // the watched key.
         return page with
         {
             Entries = [.. page.Entries.Where(entry => entry.Key == watch.Key)],
@@ -58,7 +63,8 @@ internal sealed class Listings(CallRunner runner, Session? session)
     }
 
     /// <summary>
-    /// Returns the resume token of the latest change. Every page of a listing has one, so this reads the smallest page.
+    /// Returns the resume token of the latest change. Every page of a listing includes that token, so this method reads
+    /// a page of one key.
     /// </summary>
     public async Task<string> GetPositionAsync(CancellationToken cancellationToken)
     {
@@ -134,7 +140,8 @@ internal sealed class Listings(CallRunner runner, Session? session)
         return prefixQuery + afterQuery;
     }
 
-    // Throws if the next page would begin where this one began. Otherwise a faulty server could cause an endless loop.
+    // Throws if the next page would begin where the current page began. Without this check, a faulty server could cause
+    // an endless loop.
     private static void CheckAdvances(string? next, string? after)
     {
         if (next is not null && next == after)

@@ -14,12 +14,13 @@ public sealed class OpenedEntry : IAsyncDisposable, IDisposable
         _response = response;
     }
 
-    /// <summary>The metadata. Its size is that of the returned range.</summary>
+    /// <summary>The metadata. Its <see cref="EntryInfo.Size"/> is the size of the returned range.</summary>
     public EntryInfo Info { get; }
 
     /// <summary>
-    /// The value or range. If the connection fails or is idle for <see cref="DiststoreClientOptions.Timeout"/>,
-    /// a read throws an <see cref="IOException"/>. To continue, open a <see cref="ValueRange"/> from there.
+    /// The value or range. If the connection fails or is idle for <see cref="DiststoreClientOptions.Timeout"/>, a read
+    /// throws an <see cref="IOException"/>. To continue, open a <see cref="ValueRange"/> that begins at the first
+    /// unread byte.
     /// </summary>
     public Stream Content { get; }
 

@@ -7,7 +7,8 @@ internal static class ReadHeaders
 {
     public static Call WithConsistency(this Call call, ReadOptions? options, Session? session)
     {
-        // The read must show both the write that the options name and the last write of the session.
+        // The read must show both the write with the sequence ReadOptions.MinSequence and the last write of the
+        // session.
         long? minSequence = options?.MinSequence;
         long sessionSequence = session?.Sequence ?? 0;
         if (sessionSequence > 0)

@@ -4,7 +4,8 @@ namespace Diststore.Client;
 public enum Consistency
 {
     /// <summary>
-    /// Shows data that is at most as old as the cluster's staleness bound, by default one second. This is the fastest.
+    /// Shows data that is at most as old as the cluster's staleness bound, by default one second. This is the fastest
+    /// kind of read.
     /// </summary>
     Bounded = 0,
 
@@ -31,7 +32,8 @@ public sealed record ReadOptions : CallOptions
     public Consistency Consistency { get; init; }
 
     /// <summary>
-    /// The maximum age of the data, if it must be below the cluster's staleness bound. Rounded down to seconds.
+    /// The maximum age of the data, for a read that needs a stricter limit than the cluster's staleness bound. Rounded
+    /// down to seconds.
     /// </summary>
     public TimeSpan? MaxAge { get; init; }
 

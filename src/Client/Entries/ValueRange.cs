@@ -8,7 +8,7 @@ namespace Diststore.Client;
 public readonly record struct ValueRange(long First, long? Last = null)
 {
     /// <summary>
-    /// The expected version. If the key has another one, the whole new value is returned, with an
+    /// The expected version. If the key has another version, the whole new value is returned, with an
     /// <see cref="OpenedEntry.Offset"/> of 0.
     /// </summary>
     public EntryVersion? IfVersion { get; init; }

@@ -43,8 +43,9 @@ public sealed class DiststoreUnavailableException : DiststoreException
 
 /// <summary>The outcome of a write is unknown. It was applied once or not at all, or may still be applied.</summary>
 /// <remarks>
-/// If you have chosen an idempotency key, repeat the call with it within <c>Masters:IdempotencyRetention</c> (by
-/// default 10 minutes) to learn the outcome. Later, or without an idempotency key, read the entry to learn it.
+/// If you have chosen an idempotency key, repeat the call with the same idempotency key within
+/// <c>Masters:IdempotencyRetention</c> (by default 10 minutes) to learn the outcome. Later, or without an idempotency
+/// key, read the entry to learn the outcome.
 /// </remarks>
 public sealed class DiststoreOutcomeUnknownException : DiststoreException
 {
@@ -52,10 +53,9 @@ public sealed class DiststoreOutcomeUnknownException : DiststoreException
         : base(message, cause) => IdempotencyKey = idempotencyKey;
 
     /// <summary>
-    /// The idempotency key with which the call can be repeated, or null. It is the one that you chose. One that the
-    /// client generated is not returned, because the cluster soon forgets it. The exception is a put from a stream that
-    /// cannot seek: the client cannot retry it, so the cluster keeps the generated idempotency key as long as a chosen
-    /// one.
+    /// The idempotency key with which the call can be repeated, or null. It is set if you chose the idempotency key, or
+    /// if the call was a put from a stream that cannot seek. For other calls it is null, because the cluster soon
+    /// forgets the idempotency keys that the client generates for them.
     /// </summary>
     public string? IdempotencyKey { get; }
 }
@@ -68,8 +68,8 @@ public sealed class DiststoreResponseException : DiststoreException
 }
 
 /// <summary>
-/// The requested changes are no longer available, or belong to another history. Read the current entries and watch from
-/// there, or use <see cref="DiststoreClient.FollowAsync"/>.
+/// The requested changes are no longer available, or belong to another history. Read the current entries and start a
+/// new watch, or use <see cref="DiststoreClient.FollowAsync"/>.
 /// </summary>
 public sealed class DiststoreChangesGoneException : DiststoreException
 {

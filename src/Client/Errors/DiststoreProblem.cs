@@ -60,21 +60,21 @@ public static class DiststoreProblem
     /// <summary>The server does not support the request.</summary>
     public const string NotImplemented = "not-implemented";
 
-    /// <summary>The node holds no suitable copy, and the request did not allow it to ask others.</summary>
+    /// <summary>The node holds no suitable copy, and the request did not allow the node to ask other nodes.</summary>
     public const string NotCached = "not-here";
 
     /// <summary>No master accepts writes. Nothing was applied.</summary>
     public const string NothingDone = "nothing-done";
 
-    /// <summary>The write may have been applied, or may still be.</summary>
+    /// <summary>The write may have been applied, or may be applied later.</summary>
     public const string OutcomeUnknown = "outcome-unknown";
 
-    /// <summary>The answer to a read is not known, because no node that could give it has responded.</summary>
+    /// <summary>The result of a read is not known, because no node that could know the result has responded.</summary>
     public const string NotKnown = "not-known";
 
     /// <summary>The server is overloaded. Nothing was applied.</summary>
     public const string Busy = "busy";
 
-    /// <summary>The server has an internal error. Its log has the details.</summary>
+    /// <summary>The server has an internal error. The server's text log has the details.</summary>
     public const string Failed = "failed";
 }

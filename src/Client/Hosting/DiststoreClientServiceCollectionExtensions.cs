@@ -22,7 +22,9 @@ public static class DiststoreClientServiceCollectionExtensions
         return AddClientOptions(services, Options.Options.DefaultName, configure);
     }
 
-    /// <summary>Adds a keyed singleton client. The key is also the name of its options.</summary>
+    /// <summary>
+    /// Adds a singleton client as a keyed service. The service key is also the name of the client's options.
+    /// </summary>
     /// <returns>A builder to configure the options further.</returns>
     public static OptionsBuilder<DiststoreClientOptions> AddKeyedDiststoreClient(
         this IServiceCollection services,

@@ -5,8 +5,9 @@ namespace Diststore.Client;
 /// <summary>Checks whether the cluster can serve strong reads and acknowledge writes now.</summary>
 internal sealed class DiststoreHealthCheck(DiststoreClient client, string key, TimeProvider time) : IHealthCheck
 {
-    // The check makes two calls: a read, and a request for the cluster's state. Together they must end before the
-    // check's own timeout, by default 5 s. Otherwise its result would name only that timeout, and not the reason.
+    // The check makes two calls: a read, and a request for the cluster's state. Both together must end before the
+    // timeout of the whole check, by default 5 s. Otherwise the check would report only that it timed out, and not why
+    // the call failed.
     private static readonly TimeSpan MaxCallTime = TimeSpan.FromSeconds(2);
     private static readonly ReadOptions StrongRead = ReadOptions.Strong with { Timeout = MaxCallTime };
 

@@ -9,15 +9,18 @@ public static class DiststoreHealthChecksBuilderExtensions
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// Adds a health check of the cluster, which uses the client that <c>AddDiststoreClient</c> has registered. The
-    /// status is degraded if reads work, but writes are refused or may be. The check writes nothing to the cluster.
+    /// Adds a health check of the cluster. The check uses the client that <c>AddDiststoreClient</c> has registered. The
+    /// status is degraded if reads work, but writes are refused, or it is unknown whether writes work. The check writes
+    /// nothing to the cluster.
     /// </summary>
     /// <param name="builder">The builder.</param>
     /// <param name="name">The name of the check.</param>
     /// <param name="failureStatus">The status if reads do not work, or null for unhealthy.</param>
     /// <param name="tags">The tags of the check.</param>
     /// <param name="timeout">The maximum duration of the check, or null for 5 seconds.</param>
-    /// <param name="key">The key to read, which need not exist. The client's bearer token must allow it.</param>
+    /// <param name="key">
+    /// The key to read, which need not exist. The client's bearer token must permit reading this key.
+    /// </param>
     public static IHealthChecksBuilder AddDiststore(
         this IHealthChecksBuilder builder,
         string name = "diststore",

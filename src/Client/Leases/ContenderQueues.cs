@@ -1,15 +1,16 @@
 namespace Diststore.Client;
 
 /// <summary>
-/// Queues the callers of this client that wait for the same lease (its contenders), so that only the first one sends
-/// requests. Thread-safe.
+/// Queues the callers of this client that wait for the same lease. These callers are the lease's contenders. Only the
+/// first contender in a queue sends requests. Thread-safe.
 /// </summary>
 internal sealed class ContenderQueues
 {
     private readonly Dictionary<string, Queue> _queues = new(StringComparer.Ordinal); // Guarded by itself.
 
     /// <summary>
-    /// Waits until the caller is the first in the queue of the key. Disposing the result leaves the queue.
+    /// Waits until the caller is the first in the queue of the key. The caller leaves the queue by disposing the
+    /// result.
     /// </summary>
     public async Task<IDisposable> EnterAsync(string key, CancellationToken cancellationToken)
     {
@@ -52,7 +53,7 @@ internal sealed class ContenderQueues
 
     /// <summary>
     /// The contenders for one key. The first one holds the semaphore. <see cref="Dispose"/> does not end the queue: the
-    /// first contender calls it to leave, and to let the next one go on.
+    /// first contender calls that method to leave the queue, so that the next contender gets the semaphore.
     /// </summary>
     private sealed class Queue(ContenderQueues queues, string key) : IDisposable
     {

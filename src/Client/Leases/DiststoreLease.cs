@@ -1,14 +1,18 @@
 namespace Diststore.Client;
 
-/// <summary>A lock that is held until it is disposed of or lost. The client renews it. Thread-safe.</summary>
+/// <summary>
+/// A lock that is held until it is disposed of or lost. The client renews the lease in the background. Thread-safe.
+/// </summary>
 /// <remarks>
 /// Stop the work when <see cref="Lost"/> fires. A process that is paused, or a machine that is suspended, cannot notice
-/// that in time. If that matters, let the resource refuse a lower <see cref="FencingToken"/> than it has seen.
+/// the loss in time. To be safe from such a process, let the protected resource refuse every <see cref="FencingToken"/>
+/// below the highest one that the resource has seen.
 /// </remarks>
 public sealed class DiststoreLease : IAsyncDisposable
 {
     // The share of the term, counted from the last renewal, during which this process regards the lease as held. The
-    // rest covers clocks that run at different rates, and the time that the application needs to stop its work.
+    // rest of the term allows for clocks that run at different rates, and the time that the application needs to stop
+    // its work.
     private const double HeldShare = 0.9;
 
     private readonly DiststoreClient _client;
@@ -18,9 +22,9 @@ public sealed class DiststoreLease : IAsyncDisposable
     private readonly TaskCompletionSource _released = new();
     private readonly Task _renewing;
 
-    // The version of the lease's key, for the condition of the next write. Null if it must be read first, because the
-    // last write failed or has an unknown outcome. Only RenewAsync uses it, and DisposeAsync after RenewAsync has
-    // ended.
+    // The version of the lease's key, for the condition of the next write. Null if the version must be read first,
+    // because the last write failed or has an unknown outcome. The field needs no lock: DisposeAsync reads it only
+    // after the loop in KeepRenewingAsync has ended.
     private EntryVersion? _version;
     private long _renewedAt; // the timestamp at which the last successful write was sent
     private int _isDisposed;
@@ -41,27 +45,28 @@ public sealed class DiststoreLease : IAsyncDisposable
         FencingToken = FencingToken.Of(version);
         _lost = new CancellationTokenSource(TimeUntilLost, time);
         Lost = _lost.Token;
-        _renewing = RenewAsync();
+        _renewing = KeepRenewingAsync();
     }
 
     /// <summary>The key.</summary>
     public string Key => _value.Key;
 
-    /// <summary>The value that the key has while the lease is held. No other holder writes the same.</summary>
+    /// <summary>The value that the key has while the lease is held. No other holder writes the same value.</summary>
     public ReadOnlyMemory<byte> Value => _value.Bytes;
 
-    /// <summary>A number that is higher than that of every earlier holder.</summary>
+    /// <summary>A number that is higher than the fencing token of every earlier holder.</summary>
     public FencingToken FencingToken { get; }
 
     /// <summary>Fires before another holder can begin, and when the lease is disposed of.</summary>
     /// <remarks>
-    /// It fires after 90 % of the term without a renewal. Of the other 10 %, half covers clocks that run at different
-    /// rates, and half is the time to stop the work.
+    /// It fires after 90 % of the term without a renewal. Of the other 10 %, half allows for clocks that run at
+    /// different rates, and half is the time to stop the work.
     /// </remarks>
     public CancellationToken Lost { get; }
 
     /// <summary>
-    /// Indicates whether the lease is held. Reads the clock, so it is right even if <see cref="Lost"/> fires late.
+    /// Indicates whether the lease is held. This property reads the clock, so it is correct even if <see cref="Lost"/>
+    /// fires late.
     /// </summary>
     public bool IsHeld => !Lost.IsCancellationRequested && TimeUntilLost > TimeSpan.Zero;
 
@@ -92,22 +97,22 @@ public sealed class DiststoreLease : IAsyncDisposable
 
         try
         {
-            // This runs the application's callbacks on Lost. If one throws, the lease must still be released.
+            // This runs the application's callbacks on Lost. If a callback throws, the lease must still be released.
             _lost.Cancel();
         }
         finally
         {
             _released.SetResult();
 
-            // RenewAsync also cancels Lost, so it fails if a callback of the application throws. That must not prevent
-            // the release.
+            // KeepRenewingAsync can also cancel Lost, so the task _renewing fails if a callback of the application
+            // throws. That failure must not prevent the release.
             await _renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             _lost.Dispose();
             await _value.DeleteIfPossibleAsync(_client, _version).ConfigureAwait(false);
         }
     }
 
-    private async Task RenewAsync()
+    private async Task KeepRenewingAsync()
     {
         TimeSpan wait = RenewalInterval;
         while (true)
@@ -145,14 +150,14 @@ public sealed class DiststoreLease : IAsyncDisposable
     private async Task<bool> TryRenewAsync()
     {
         _version ??= await _value.ReadVersionAsync(_client, Lost).ConfigureAwait(false);
-        // Without a version, the key was deleted or has the value of another holder.
+        // ReadVersionAsync returns null if the key was deleted or has the value of another holder.
         if (_version is not { } version)
         {
             _lost.Cancel();
             return false;
         }
 
-        // The version is unknown until the write succeeds. If the write throws, the next attempt reads it.
+        // The version is unknown until the write succeeds. If the write throws, the next attempt reads the version.
         _version = null;
         long sentAt = _time.GetTimestamp();
         var options = new PutOptions
@@ -164,12 +169,13 @@ public sealed class DiststoreLease : IAsyncDisposable
         WriteResult result = await _client.PutAsync(Key, Value, options, Lost).ConfigureAwait(false);
         if (!result.IsApplied)
         {
-            return false; // The key has another version than expected. The next attempt reads it.
+            // The key has an unexpected version. The next attempt reads the current version.
+            return false;
         }
 
         _version = result.Version;
         Volatile.Write(ref _renewedAt, sentAt);
-        // Postpones Lost. If it has fired during the write, it stays fired: a lost lease does not come back.
+        // Postpones Lost. If Lost has fired during the write, this call has no effect: a lost lease does not come back.
         _lost.CancelAfter(TimeUntilLost);
         return true;
     }

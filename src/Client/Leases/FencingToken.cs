@@ -4,7 +4,8 @@ namespace Diststore.Client;
 
 /// <summary>A number that rises with each holder of a lease, also after a failover or a restore of a backup.</summary>
 /// <remarks>
-/// A resource that remembers the highest token, and refuses lower ones, is safe from a former holder that was paused.
+/// A resource that remembers the highest fencing token, and refuses requests with a lower one, is safe from a former
+/// holder that resumes after a pause.
 /// </remarks>
 /// <param name="Epoch">The epoch of the cluster, compared first.</param>
 /// <param name="Sequence">The sequence of the write that acquired the lease.</param>
@@ -26,11 +27,12 @@ public readonly record struct FencingToken(long Epoch, long Sequence) : ICompara
     public int CompareTo(FencingToken other) => (Epoch, Sequence).CompareTo((other.Epoch, other.Sequence));
 
     /// <summary>
-    /// Returns 38 digits. Other systems can compare them as text or as a number, such as <c>decimal(38)</c> in SQL.
+    /// Returns 38 digits. Other systems can compare two such results as text or as a number, such as <c>decimal(38)</c>
+    /// in SQL.
     /// </summary>
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Epoch:D19}{Sequence:D19}");
 
-    /// <summary>Reads the token from the version of the write that acquired the lease.</summary>
+    /// <summary>Reads the fencing token from the version of the write that acquired the lease.</summary>
     internal static FencingToken Of(EntryVersion version)
     {
         if (version.Position is not { } position)

@@ -6,7 +6,7 @@ namespace Diststore.Client;
 /// <remarks>Without a watch, the contender reads the key at an interval.</remarks>
 internal sealed class KeySignal : IAsyncDisposable
 {
-    /// <summary>The interval of reads without a watch.</summary>
+    /// <summary>The interval at which the contender reads the key if there is no watch.</summary>
     public static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
 
     private readonly CancellationTokenSource _stop = new();
@@ -17,9 +17,9 @@ internal sealed class KeySignal : IAsyncDisposable
     /// <summary>Creates a signal.</summary>
     /// <param name="client">The client.</param>
     /// <param name="key">The key.</param>
-    /// <param name="position">The log position after which the watch begins.</param>
+    /// <param name="position">The resume token after which the watch begins.</param>
     /// <param name="time">The clock.</param>
-    /// <param name="isWatched">True to open a watch on the key, false to poll it.</param>
+    /// <param name="isWatched">True to open a watch on the key, false if the contender polls the key.</param>
     public KeySignal(DiststoreClient client, string key, string position, TimeProvider time, bool isWatched)
     {
         _time = time;
@@ -55,8 +55,8 @@ internal sealed class KeySignal : IAsyncDisposable
         }
         else
         {
-            // There is no watch, or it failed, for example because the server has too many. If the failure
-            // lasts, the contender's next read reports it.
+            // There is no watch, or the watch failed, for example because the server has too many watches. The watch's
+            // exception is ignored: a lasting problem also fails the contender's next read.
             await Task.Delay(maxWait < PollInterval ? maxWait : PollInterval, _time, cancellationToken)
                 .ConfigureAwait(false);
         }

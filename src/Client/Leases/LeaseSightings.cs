@@ -1,19 +1,19 @@
 namespace Diststore.Client;
 
 /// <summary>Measures how long this client has seen the lease of another holder unchanged. Thread-safe.</summary>
-/// <remarks>A takeover depends only on this time, and not on the clock of any other machine.</remarks>
+/// <remarks>A takeover depends only on this measured time, and not on the clock of any other machine.</remarks>
 internal sealed class LeaseSightings(TimeProvider time, int maxKeys = LeaseSightings.MaxKeys)
 {
     /// <summary>
-    /// The maximum number of remembered leases. Above it, the one that was last read longest ago is forgotten.
+    /// The maximum number of remembered leases. To make room, the least recently read lease is forgotten.
     /// </summary>
     public const int MaxKeys = 10_000;
 
     private readonly Dictionary<string, Sighting> _seen = new(StringComparer.Ordinal); // Guarded by itself.
 
     /// <summary>
-    /// Records that a lease was just read, and returns how much longer its version must stay unchanged before this
-    /// client may take it over. The result is zero or negative if the term has passed.
+    /// Records that a lease was just read, and returns how much longer the entry's version must stay unchanged before
+    /// this client may take over the lease. The result is zero or negative if the term has passed.
     /// </summary>
     public TimeSpan RecordAndGetRemainingTerm(DiststoreEntry entry)
     {
@@ -46,7 +46,7 @@ internal sealed class LeaseSightings(TimeProvider time, int maxKeys = LeaseSight
     }
 
     /// <summary>
-    /// One version of a lease's key, with the timestamps of the first and the last read that showed it.
+    /// One version of a lease's key, with the timestamps of the first and the last read that showed this version.
     /// </summary>
     private sealed class Sighting(EntryVersion? version, long firstSeenAt)
     {

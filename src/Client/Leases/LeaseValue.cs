@@ -4,8 +4,8 @@ using System.Text.Json;
 namespace Diststore.Client;
 
 /// <summary>
-/// The value that a contender (a caller that tries to acquire a lease) writes to the lease's key. It has a random id,
-/// so no two contenders write the same value. Renewals write it again.
+/// The value that a contender (a caller that tries to acquire a lease) writes to the lease's key. The value contains a
+/// random id, so no two contenders write the same value. Each renewal writes the value again.
 /// </summary>
 internal sealed class LeaseValue
 {
@@ -45,16 +45,18 @@ internal sealed class LeaseValue
     public ReadOnlyMemory<byte> Bytes { get; }
 
     /// <summary>
-    /// The timeout of each call for this lease, also of reads. It is a third of the term, so that there is time to try
-    /// another server if one does not respond.
+    /// The timeout of each call for this lease, also of reads. The timeout is a third of the term, so that time remains
+    /// for another server if the first server does not respond.
     /// </summary>
     public TimeSpan CallTimeout => Term / 3;
 
-    /// <summary>Returns true if the entry has this value, so that this contender has written it.</summary>
+    /// <summary>
+    /// Returns true if the entry has this value, which means that this contender has written the entry.
+    /// </summary>
     public bool IsValueOf(DiststoreEntry entry) => entry.Value.Span.SequenceEqual(Bytes.Span);
 
-    /// <summary>Reads the term of another holder.</summary>
-    /// <exception cref="InvalidOperationException">The value was not written by a lease.</exception>
+    /// <summary>Reads the holder's term from the entry of a lease.</summary>
+    /// <exception cref="InvalidOperationException">The entry's value is not the JSON of a lease.</exception>
     public static TimeSpan ReadTerm(DiststoreEntry entry)
     {
         try
@@ -71,8 +73,8 @@ internal sealed class LeaseValue
     }
 
     /// <summary>
-    /// Reads the key, and returns the entry's version if it has this value. Returns null if the key does not exist or
-    /// has the value of another contender.
+    /// Reads the key, and returns the entry's version if the entry has this value. Returns null if the key does not
+    /// exist or has the value of another contender.
     /// </summary>
     public async Task<EntryVersion?> ReadVersionAsync(DiststoreClient client, CancellationToken cancellationToken)
     {
@@ -88,7 +90,7 @@ internal sealed class LeaseValue
     /// If the cluster does not respond, this does not throw. Another contender can then begin after the term.
     /// </remarks>
     /// <param name="client">The client.</param>
-    /// <param name="version">The version of the entry with this value, or null to read it first.</param>
+    /// <param name="version">The version of the entry that has this value, or null to read the version first.</param>
     public async Task DeleteIfPossibleAsync(DiststoreClient client, EntryVersion? version)
     {
         try
@@ -119,7 +121,7 @@ internal sealed class LeaseValue
         }
         catch (Exception e) when (e is DiststoreException or ObjectDisposedException)
         {
-            // The client has logged the failure, or was disposed of.
+            // The failure is not reported here: CallRunner has already logged it, or the client was disposed of.
         }
     }
 }

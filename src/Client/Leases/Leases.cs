@@ -1,13 +1,17 @@
 namespace Diststore.Client;
 
-/// <summary>Acquires leases. A <i>contender</i> is a caller that tries to acquire one. Thread-safe.</summary>
+/// <summary>Acquires leases. A <i>contender</i> is a caller that tries to acquire a lease. Thread-safe.</summary>
 /// <remarks>
-/// A contender takes over only after it has seen the key unchanged for the holder's term by its own clock, and only if
-/// the key still has that version. The holder counts its term from an earlier moment: when it sent its last write.
+/// A contender takes over a lease only after the lease's key has kept one version for the holder's whole term, measured
+/// by the contender's clock. The write of the takeover has that version as its condition. The holder counts the same
+/// term from an earlier moment, the sending of its last write, so the holder gives up the lease before the takeover.
 /// </remarks>
 internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff backoff)
 {
-    /// <summary>The maximum number of keys that a client watches. Contenders for further keys poll.</summary>
+    /// <summary>
+    /// The maximum number of lease keys that a client watches. A contender for a further key reads that key at an
+    /// interval instead.
+    /// </summary>
     private const int MaxWatches = 32;
 
     // Timers treat a shorter delay as zero.
@@ -17,7 +21,7 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
     private readonly LeaseSightings _sightings = new(time);
     private int _signalCount; // the number of KeySignals that exist, with or without a watch
 
-    /// <summary>Acquires a lease if no other holder has it.</summary>
+    /// <summary>Acquires a lease, or returns null if the lease has another holder.</summary>
     public async Task<DiststoreLease?> TryAcquireAsync(string key, TimeSpan term, CancellationToken cancellationToken)
     {
         var value = new LeaseValue(key, term);
@@ -52,8 +56,8 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
     }
 
     /// <summary>
-    /// Reads the key until the lease is free, and then writes it. Between two reads, waits until the key changes or the
-    /// holder's term ends.
+    /// Reads the key until the lease is free, and then writes the contender's value. Between two reads, waits until the
+    /// key changes or the holder's term ends.
     /// </summary>
     private async Task<DiststoreLease> ContendAsync(LeaseValue value, CancellationToken cancellationToken)
     {
@@ -77,7 +81,7 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
                     int signalCount = Interlocked.Increment(ref _signalCount);
 
                     // The signal reports only changes after this position. So the loop reads the key once more before
-                    // it waits. Otherwise it would miss a change between the last read and the position.
+                    // waiting. Otherwise the contender would miss a change between the last read and the position.
                     signal = new KeySignal(client, value.Key, position, time, isWatched: signalCount <= MaxWatches);
                 }
                 else
@@ -97,8 +101,8 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
     }
 
     /// <summary>
-    /// Reads the key. If the lease can be taken now, returns the condition for the write that takes it. Otherwise
-    /// returns no condition, and the rest of the holder's term.
+    /// Reads the lease's key. If the lease can be taken now, returns the condition for the write that takes the lease.
+    /// Otherwise the condition is null, and <c>Wait</c> is the rest of the holder's term.
     /// </summary>
     private async Task<(WriteCondition? Condition, TimeSpan Wait)> CheckAvailabilityAsync(
         LeaseValue value,
@@ -113,7 +117,7 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
             return (WriteCondition.IfAbsent, Wait: TimeSpan.Zero);
         }
 
-        // The value is this contender's own if an earlier write was applied, but its response was lost.
+        // The key can already have this contender's value: an earlier write was applied, but the response was lost.
         bool isOwn = value.IsValueOf(entry);
         TimeSpan wait = isOwn ? TimeSpan.Zero : _sightings.RecordAndGetRemainingTerm(entry);
         if (wait > TimeSpan.Zero)
@@ -147,8 +151,8 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         }
         catch (OperationCanceledException)
         {
-            // The canceled write may have been applied, so its value is deleted in the background. Otherwise the next
-            // contender would wait for the whole term.
+            // The canceled write may have been applied, so the key is deleted in the background if it has this
+            // contender's value. Otherwise the next contender would wait for the whole term.
             _ = value.DeleteIfPossibleAsync(client, version: null);
             throw;
         }

@@ -9,10 +9,16 @@ public enum ChangeKind
     /// <summary>The key was deleted.</summary>
     Delete = 1,
 
-    /// <summary>Not a change, but only a newer <see cref="Change.Id"/>: no selected key has changed up to it.</summary>
+    /// <summary>
+    /// Not a change, but only a newer resume token in <see cref="Change.Id"/>. No watched key has changed since the
+    /// previous item.
+    /// </summary>
     Position = 2,
 
-    /// <summary>Discard all entries. The current ones follow as puts, up to <see cref="Ready"/>.</summary>
+    /// <summary>
+    /// The caller must discard all entries that it has received. The current entries follow as puts, up to
+    /// <see cref="Ready"/>.
+    /// </summary>
     Reset = 3,
 
     /// <summary>All current entries were sent. Changes follow.</summary>
@@ -26,8 +32,8 @@ public sealed record Change
     public required ChangeKind Kind { get; init; }
 
     /// <summary>
-    /// The resume token: with it as <see cref="WatchOptions.Since"/>, a watch continues after this item. Null for a
-    /// <see cref="ChangeKind.Reset"/> and the entries that follow it.
+    /// The resume token. A watch with this token as <see cref="WatchOptions.Since"/> continues after this item. Null
+    /// for a <see cref="ChangeKind.Reset"/>, and for the puts between a reset and <see cref="ChangeKind.Ready"/>.
     /// </summary>
     public string? Id { get; init; }
 
@@ -38,8 +44,8 @@ public sealed record Change
     public EntryVersion? Version { get; init; }
 
     /// <summary>
-    /// The sequence of the change, or null if there is none. A read with it as <see cref="ReadOptions.MinSequence"/>
-    /// shows this change or a later one, whichever node responds.
+    /// The log sequence of the change, or null for an item without a version. A read with this sequence as
+    /// <see cref="ReadOptions.MinSequence"/> shows this change or a later one, whichever node responds.
     /// </summary>
     public long? Sequence => Version?.Position?.Sequence;
 

@@ -3,7 +3,10 @@ namespace Diststore.Client;
 /// <summary>A line exceeds the maximum length.</summary>
 internal sealed class LineTooLongException(string message) : IOException(message);
 
-/// <summary>Reads lines from a stream. Each is valid until the next read.</summary>
+/// <summary>
+/// Reads lines from a stream. The memory of a returned line is valid only until the next call of
+/// <see cref="ReadAsync"/>.
+/// </summary>
 internal sealed class LineReader(Stream stream, int maxBytes)
 {
     private const int InitialBufferBytes = 16 * 1024;
@@ -60,7 +63,8 @@ internal sealed class LineReader(Stream stream, int maxBytes)
         int buffered = _end - _start;
         if (_start > 0)
         {
-            // If a long line has enlarged the buffer and the rest fits a small one, the large buffer is given up.
+            // A long line may have enlarged the buffer. The buffer returns to its initial size once the bytes that are
+            // not returned yet fit into that size.
             bool canShrink = buffered < InitialBufferBytes && _buffer.Length > InitialBufferBytes;
             byte[] target = canShrink ? new byte[InitialBufferBytes] : _buffer;
             _buffer.AsSpan(_start, buffered).CopyTo(target);
@@ -71,8 +75,8 @@ internal sealed class LineReader(Stream stream, int maxBytes)
 
         if (_end == _buffer.Length)
         {
-            // The buffer must be able to exceed maxBytes, so that it holds the longest line with its line feed, and so
-            // that ReadAsync notices a line that is too long.
+            // The buffer can grow slightly beyond maxBytes. It must hold a line of maxBytes with its line feed, and
+            // ReadAsync notices a line that is too long only if more than maxBytes are buffered.
             Array.Resize(ref _buffer, (int)Math.Min(2L * _buffer.Length, maxBytes + 2L));
         }
     }

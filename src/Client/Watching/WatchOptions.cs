@@ -15,12 +15,15 @@ public sealed record WatchOptions
     /// <summary>Indicates whether changes include the values. The default is true.</summary>
     public bool IncludeValues { get; init; } = true;
 
-    /// <summary>Indicates whether the watch waits for new changes. If false, it ends after the current ones.</summary>
+    /// <summary>
+    /// Indicates whether the watch waits for new changes. If false, the watch ends after the changes that already
+    /// exist.
+    /// </summary>
     public bool Live { get; init; } = true;
 
     /// <summary>
-    /// Indicates whether the watch also returns items of the kind <see cref="ChangeKind.Position"/>. They give the
-    /// caller a recent <see cref="Change.Id"/> to resume after, even if the selected keys do not change.
+    /// Indicates whether the watch also returns items of the kind <see cref="ChangeKind.Position"/>. These items give
+    /// the caller a recent <see cref="Change.Id"/> to resume after, even if the selected keys do not change.
     /// </summary>
     public bool ReportPositions { get; init; }
 }

@@ -5,13 +5,15 @@ namespace Diststore.Client;
 
 /// <summary>
 /// Reads the change feed. If a connection ends, the watch connects to the next address and resumes after the last
-/// change that it has received. The <see cref="Change.Id"/> of that change is the resume token, here <c>since</c>.
+/// received change. The <see cref="Change.Id"/> of that change is the resume token. The variables named <c>since</c>
+/// hold it.
 /// </summary>
 internal sealed class Watches(CallRunner runner, Listings listings, DiststoreClientOptions options)
 {
     private const string Path = "/v1/changes";
 
-    // The timeout of a connection attempt is multiplied by the attempt's number. This cap prevents an overflow.
+    // The timeout of a connection attempt is multiplied by the attempt's number. This limit on the factor prevents an
+    // overflow.
     private const int MaxTimeoutFactor = 1_000;
 
     /// <summary>The results of reading the next line of a response.</summary>
@@ -20,7 +22,9 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         /// <summary>An empty line, which shows that the server is alive.</summary>
         KeepAlive = 0,
 
-        /// <summary>A resume token without a change: no selected key has changed up to it.</summary>
+        /// <summary>
+        /// A resume token without a change: no watched key has changed since the previous resume token.
+        /// </summary>
         Position = 1,
 
         /// <summary>A put or a delete.</summary>
@@ -36,7 +40,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         Broken = 5,
     }
 
-    /// <summary>The time without any line from a server after which a watch fails.</summary>
+    /// <summary>A watch fails if no server has sent a line for this time.</summary>
     private TimeSpan MaxSilence =>
         options.WatchTimeout == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue : options.WatchTimeout;
 
@@ -94,13 +98,14 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                         }
                     }
 
-                    // This comes after the yield, so that the time that the caller takes does not count as silence.
+                    // The timestamp is taken after the yield, so that the caller's processing time does not count as
+                    // silence of the server.
                     lastLineAt = runner.Time.GetTimestamp();
                 }
             }
 
             addressIndex = runner.Endpoints.ReportFailureAndSelectNext(addressIndex);
-            // attempt is 0 if this connection has delivered a line. The delay is then that after a first failure.
+            // If this connection has delivered a line, attempt was reset to 0. The backoff counts attempts from 1.
             TimeSpan delay = runner.Backoff.GetDelay(Math.Max(attempt, 1), runner.Endpoints.Count, failure?.RetryAfter);
             TimeSpan silence = runner.Time.GetElapsedTime(lastLineAt) + delay;
             if (silence >= MaxSilence)
@@ -137,8 +142,8 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 do
                 {
                     ListPage<Change> page = await ReadPageAsync(watch, after, cancellationToken).ConfigureAwait(false);
-                    // Keeps the resume token of the first page. The changes after it include all those that are made
-                    // while the later pages are read.
+                    // Keeps the resume token of the first page. A watch from that token also shows the changes that are
+                    // made while the later pages are read.
                     since ??= page.Id;
                     foreach (Change put in page.Entries)
                     {
@@ -160,8 +165,8 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             }
 
             since = null;
-            // The server no longer has the next changes, so the loop starts over. attempt is 0 if a change has arrived
-            // since the last start. The delay is then that after a first failure.
+            // The server no longer has the next changes, so the loop starts over. If a change has arrived in this
+            // round, attempt was reset to 0. The backoff counts attempts from 1.
             TimeSpan delay = runner.Backoff.GetDelay(Math.Max(attempt, 1), addressCount: 1, retryAfter: null);
             await Task.Delay(delay, runner.Time, cancellationToken).ConfigureAwait(false);
         }
@@ -172,7 +177,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         var call = new Call("head_changes", HttpMethod.Head, $"{Path}?since={Keys.Escape(id)}", RetryCondition.Always);
         return runner.RunAsync(call, Parse, cancellationToken);
 
-        // A response to HEAD has no body with a problem, only a status.
+        // A response to HEAD has no body, and so no problem code. The status 410 means that the changes are gone.
         static ParsedResponse<bool> Parse(ServerResponse response, Problem? problem) =>
             response.Status switch
             {
@@ -247,7 +252,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
 
     /// <summary>
     /// Reads a page of the current entries. While the cluster is unavailable, repeats the call for up to
-    /// <see cref="MaxSilence"/>, which can be longer than the timeout of one call.
+    /// <see cref="MaxSilence"/>. That can be longer than the timeout of one call.
     /// </summary>
     private async Task<ListPage<Change>> ReadPageAsync(
         WatchOptions watch,
@@ -367,7 +372,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             }
             catch (Exception e) when (!cancellationToken.IsCancellationRequested)
             {
-                return new Line(LineKind.Broken, Failure: Failure.Of(e, isSent: true, isTimeout: false));
+                return new Line(LineKind.Broken, Failure: Failure.Of(e, mayHaveArrived: true, isTimeout: false));
             }
             catch (Exception e) when (e is not OperationCanceledException)
             {

@@ -3,7 +3,7 @@ using System.Net.Http.Headers;
 
 namespace Diststore.Client;
 
-/// <summary>A request body that reads a stream of the caller and leaves it open.</summary>
+/// <summary>A request body that reads the caller's stream, and does not close that stream.</summary>
 internal sealed class BorrowedStreamContent : HttpContent
 {
     private const int BufferBytes = 64 * 1024;

@@ -5,7 +5,7 @@ using System.Text.Json;
 namespace Diststore.Client;
 
 /// <summary>Writes that are applied atomically if all conditions hold. Not thread-safe.</summary>
-/// <remarks>Each key can occur in one condition and in one operation.</remarks>
+/// <remarks>Each key can occur in at most one condition, and in at most one operation.</remarks>
 public sealed class DiststoreTransaction
 {
     /// <summary>The maximum number of conditions.</summary>
@@ -101,7 +101,7 @@ public sealed class DiststoreTransaction
     {
         if (expiry.TimeToLiveText is { } seconds)
         {
-            // Parses the text, because the JSON must have the time to live as a number.
+            // Expiry gives the seconds as text, but the JSON must have them as a number.
             operation = operation with { Ttl = decimal.Parse(seconds, CultureInfo.InvariantCulture) };
         }
 
@@ -110,7 +110,8 @@ public sealed class DiststoreTransaction
     }
 
     /// <summary>
-    /// Adds a condition or an operation to its list. Throws if the list is full, or already has the key.
+    /// Adds a condition or an operation to <paramref name="items"/>. Throws if that list is full, or already has an
+    /// item for the key.
     /// </summary>
     private static void Add<T>(List<T> items, int maxItems, HashSet<string> usedKeys, string key, T item)
     {

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Diststore.Client;
 
-/// <summary>Writes through the masters.</summary>
+/// <summary>Sends writes. Any node accepts them, and the masters apply them.</summary>
 internal sealed class EntryWrites(CallRunner runner, Session? session)
 {
     public Task<WriteResult> PutAsync(
@@ -48,7 +48,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         CancellationToken cancellationToken
     )
     {
-        // A touch must name the new expiry, so "never" has a parameter here. In a put it has none.
+        // A touch must state the new expiry, so Expiry.Never is sent as "ttl=none". A put omits the parameter instead.
         string query = expiry == Expiry.Never ? "?ttl=none" : ExpiryQuery(expiry);
         Call call = CreateCall("touch", HttpMethod.Patch, EntryReads.KeyPath + Keys.ToSegment(key) + query, options)
             .WithCondition(options?.Condition);
@@ -87,8 +87,9 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     }
 
     /// <summary>
-    /// Deletes all keys with a prefix, or all keys if the prefix is null, and returns their number. The server deletes
-    /// one batch per request. It accepts no idempotency key here, so a request with an unknown outcome is not retried.
+    /// Deletes all keys with a prefix, or all keys if the prefix is null, and returns the number of deleted keys. The
+    /// server deletes one batch per request. This route accepts no idempotency key, so a request with an unknown
+    /// outcome is not retried.
     /// </summary>
     public async Task<long> DeletePrefixAsync(string? prefix, CancellationToken cancellationToken)
     {
@@ -230,9 +231,9 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
             IsLongRunning = isLongRunning,
             IdempotencyKey = idempotencyKey,
 
-            // The cluster may soon forget a generated idempotency key, because only this call uses it. A body that can
-            // be sent only once is the exception: the client cannot retry it, so the caller gets the idempotency key in
-            // the exception, and may repeat the call with it later.
+            // Normally only this call uses a generated idempotency key, so the cluster need not keep it for long. But
+            // the client cannot retry a call with a single-use body. The caller then gets the idempotency key in the
+            // DiststoreOutcomeUnknownException, and may repeat the call much later.
             HasShortLivedIdempotencyKey = isGeneratedByClient && !hasSingleUseBody,
             Timeout = options?.Timeout,
         };
@@ -242,8 +243,8 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         new(result.Key, EntryVersion.ParseOrNull(result.Version), result.Number);
 
     /// <summary>
-    /// Runs a put, delete or touch. <paramref name="getSuccessStatus"/> returns the outcome that a response stands for
-    /// if the write was applied, and otherwise null.
+    /// Runs a put, delete or touch. <paramref name="getSuccessStatus"/> maps the response of an applied write to a
+    /// <see cref="WriteStatus"/>, and any other response to null.
     /// </summary>
     private Task<WriteResult> RunWriteAsync(
         Call call,
@@ -255,7 +256,8 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
 
         ParsedResponse<WriteResult> Parse(ServerResponse response, Problem? problem)
         {
-            // A response without a node's name comes from a proxy. Its status does not tell the outcome of the write.
+            // A response without a node's name comes from a proxy. A proxy's HTTP status does not tell the outcome of
+            // the write.
             if (!response.IsFromNode)
             {
                 return ParsedResponse<WriteResult>.None;

@@ -6,16 +6,17 @@ public abstract record WriteCallOptions : CallOptions
     private protected WriteCallOptions() { }
 
     /// <summary>
-    /// Up to 255 printable ASCII characters that identify the write, so that the cluster applies it only once. If you
-    /// choose the idempotency key, you can repeat the call with it after a
+    /// Up to 255 printable ASCII characters that identify the write, so that the cluster applies the write only once.
+    /// If you choose the idempotency key, you can repeat the call with the same idempotency key after a
     /// <see cref="DiststoreOutcomeUnknownException"/>. By default the client generates an idempotency key for each
-    /// call, which is valid only until the call's timeout.
+    /// call. A generated idempotency key is valid only until the call's timeout.
     /// </summary>
     public string? IdempotencyKey { get; init; }
 
     /// <summary>
-    /// Indicates whether the write has an idempotency key, so that it can be retried after a lost response. The default
-    /// is true. If false, a lost response throws a <see cref="DiststoreOutcomeUnknownException"/> at once.
+    /// Indicates whether the write has an idempotency key, so that the client can retry the write after a lost
+    /// response. The default is true. If false, a lost response throws a <see cref="DiststoreOutcomeUnknownException"/>
+    /// at once.
     /// </summary>
     public bool IsRetryable { get; init; } = true;
 }
@@ -56,7 +57,9 @@ public sealed record IncrementOptions : WriteCallOptions
 /// <summary>Options of a transaction.</summary>
 public sealed record TransactionOptions : WriteCallOptions;
 
-/// <summary>A condition on the key of a write. The primary evaluates it in the order of all writes.</summary>
+/// <summary>
+/// A condition on the key of a write. The primary evaluates the condition against the result of all earlier writes.
+/// </summary>
 public sealed record WriteCondition
 {
     private WriteCondition(string header, string value)
@@ -74,7 +77,7 @@ public sealed record WriteCondition
     /// <summary>The name of the HTTP header that states the condition.</summary>
     internal string HeaderName { get; }
 
-    /// <summary>The value of that header: an entity tag, or <c>*</c> for any version.</summary>
+    /// <summary>The value of the header <see cref="HeaderName"/>: an entity tag, or <c>*</c> for any version.</summary>
     internal string HeaderValue { get; }
 
     /// <summary>The key has this version.</summary>

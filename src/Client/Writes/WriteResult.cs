@@ -35,8 +35,8 @@ public sealed record WriteResult
     public EntryVersion? Version { get; init; }
 
     /// <summary>
-    /// The sequence of the write in the log, or null if nothing was written. A read with it as
-    /// <see cref="ReadOptions.MinSequence"/> shows the write.
+    /// The sequence of the write in the log, or null if nothing was written. A read shows the write if it has this
+    /// sequence as <see cref="ReadOptions.MinSequence"/>.
     /// </summary>
     public long? Sequence { get; init; }
 

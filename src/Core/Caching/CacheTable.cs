@@ -4,9 +4,9 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Caching;
 
 /// <summary>
-/// Holds copies in memory. Their total size is limited. A copy expires after the table's maximum lifetime for copies,
-/// or earlier if its entry has a shorter time to live. Reads are thread-safe, take no lock and allocate nothing.
-/// Callers must serialize writes.
+/// Holds copies in memory, up to a limit for their total size. A copy expires after the table's maximum lifetime for
+/// copies, or earlier if its entry has a shorter time to live. Reads are thread-safe, take no lock and allocate
+/// nothing. Callers must serialize writes.
 /// </summary>
 internal sealed class CacheTable
 {
@@ -19,18 +19,18 @@ internal sealed class CacheTable
 
     /// <summary>Creates an empty table.</summary>
     /// <param name="maxBytes">The limit for the sum of <see cref="Entry.SizeBytes"/>.</param>
-    /// <param name="timeToLive">
+    /// <param name="maxCopyLifetime">
     /// The maximum lifetime of a copy, whether or not its entry expires; at most about 30 years.
     /// </param>
-    /// <param name="time">The clock. The table reads its timestamps, never its wall clock.</param>
-    public CacheTable(long maxBytes, TimeSpan timeToLive, TimeProvider time)
+    /// <param name="time">The clock. The table uses only monotonic timestamps, never the wall clock.</param>
+    public CacheTable(long maxBytes, TimeSpan maxCopyLifetime, TimeProvider time)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(maxBytes);
-        ArgumentOutOfRangeException.ThrowIfLessThan(timeToLive, TimeSpan.Zero);
+        ArgumentOutOfRangeException.ThrowIfLessThan(maxCopyLifetime, TimeSpan.Zero);
         _copies = new SieveTable<Copy>(maxBytes);
         _maxBytes = maxBytes;
         _time = time;
-        _maxCopyLifetime = ToTimestampUnits(timeToLive);
+        _maxCopyLifetime = ToTimestampUnits(maxCopyLifetime);
     }
 
     /// <summary>The number of copies, including expired ones that still take memory. Thread-safe.</summary>
@@ -50,8 +50,8 @@ internal sealed class CacheTable
     }
 
     /// <summary>
-    /// Returns whether there is a copy that has not expired. Unlike <see cref="TryGet"/>, it does not protect the copy
-    /// from eviction. Thread-safe.
+    /// Returns whether there is a copy that has not expired. Unlike <see cref="TryGet"/>, this method does not protect
+    /// the copy from eviction. Thread-safe.
     /// </summary>
     public bool Contains(string key) => _copies.TryGet(key, out Copy? copy) && _time.GetTimestamp() < copy.ExpiresAt;
 
@@ -85,8 +85,8 @@ internal sealed class CacheTable
     }
 
     /// <summary>
-    /// Adds or renews a copy. Returns false if the entry is older than the copy. If the entry is a tombstone, has
-    /// expired or is too large, removes the older copy and returns false.
+    /// Adds or renews a copy. Returns false if the table has a copy with a newer version. If the entry is a tombstone,
+    /// has expired or is too large, removes any copy of the key and returns false.
     /// </summary>
     /// <param name="entry">The entry.</param>
     /// <param name="timeToLive">The entry's remaining time to live, if it is known.</param>
@@ -111,7 +111,7 @@ internal sealed class CacheTable
         return true;
     }
 
-    /// <summary>Removes the copy of a key if it is older than <paramref name="version"/>.</summary>
+    /// <summary>Removes the copy of a key if the copy's version is lower than <paramref name="version"/>.</summary>
     public bool DropOlderThan(string key, LogPosition version)
     {
         if (!_copies.TryGet(key, out Copy? copy) || copy.Entry.Version >= version)
@@ -151,8 +151,8 @@ internal sealed class CacheTable
             return Never;
         }
 
-        // The entry expires, but the caller does not know when by this process' clock. So the end of the copy's
-        // lifetime stands in for the entry's expiry.
+        // The entry has an expiry time, but the caller does not know the remaining time to live. So the end of the
+        // copy's lifetime stands in for the entry's expiry.
         return now + _maxCopyLifetime;
     }
 
@@ -165,8 +165,8 @@ internal sealed class CacheTable
         // The timestamp of this process from which the copy is no longer served. Never later than EntryExpiresAt.
         public readonly long ExpiresAt = expiresAt;
 
-        // The timestamp of this process at which the entry itself expires, or Never. Entry.ExpiresAt cannot be used
-        // here, because it refers to the primary's clock.
+        // The timestamp of this process at which the entry itself expires, or Never. The similar Entry.ExpiresAt is a
+        // time on the primary's clock, and cannot be used here.
         public readonly long EntryExpiresAt = entryExpiresAt;
     }
 }

@@ -5,22 +5,23 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Caching;
 
 /// <summary>
-/// Decides which entries may be kept as copies, and removes copies that have changed. It has processed all changes
-/// through <see cref="CompleteThrough"/>, and still remembers the latest ones. An entry that was current at that
-/// position or later may be kept. An entry that was current earlier may be kept only if the remembered changes reach
-/// back to it and none of them changed its key. Callers must serialize all calls.
+/// Decides which entries may be kept as copies, and removes copies that have changed. This class has processed all
+/// changes through <see cref="CompleteThrough"/>, and still remembers the latest changes. A fetched entry was current
+/// at some log position. The entry may be kept only if every change between that position and
+/// <see cref="CompleteThrough"/> is still remembered, and no remembered change of its key is newer than the entry.
+/// Callers must serialize all calls.
 /// </summary>
 internal sealed class CopyAdmission(CacheTable copies)
 {
-    /// <summary>The number of remembered changes.</summary>
+    /// <summary>The maximum number of remembered changes.</summary>
     private const int MaxChanges = 8192;
 
-    /// <summary>The number of remembered deletes by prefix.</summary>
+    /// <summary>The maximum number of remembered deletes by prefix.</summary>
     internal const int MaxDeletes = 64;
 
     // The latest version of each key in _changes, including the changes from invalidation datagrams. Such a datagram
-    // announces a change before a poll reports it. Without its version here, an older value that arrives after the
-    // datagram would be served until the next poll.
+    // announces a change before a poll reports it. If the announced version were not remembered here, an older value
+    // that arrives after the datagram would be served until the next poll.
     private readonly Dictionary<string, LogPosition> _latestVersions = new(StringComparer.Ordinal);
     private readonly Queue<ChangedKey> _changes = new();
     private readonly Queue<DeletedKeys> _deletes = new();
@@ -33,7 +34,8 @@ internal sealed class CopyAdmission(CacheTable copies)
     public Guid History { get; private set; }
 
     /// <summary>
-    /// Keeps an entry that was fetched or written here. Returns false if its key may have changed since.
+    /// Keeps a copy of an entry that this process has fetched or written. Returns false if the key may have changed
+    /// after <paramref name="currentAt"/>, or if <see cref="CacheTable.TryAdd"/> refuses the entry.
     /// </summary>
     /// <param name="entry">The entry.</param>
     /// <param name="history">The history id of the entry.</param>
@@ -55,7 +57,7 @@ internal sealed class CopyAdmission(CacheTable copies)
         return copies.TryAdd(entry, timeToLive);
     }
 
-    /// <summary>Returns whether a newer change of the key is known.</summary>
+    /// <summary>Returns whether a change of the entry's key is known that is newer than the entry.</summary>
     public bool IsOutdated(Entry entry)
     {
         if (_latestVersions.TryGetValue(entry.Key, out LogPosition latest) && latest > entry.Version)
@@ -99,7 +101,8 @@ internal sealed class CopyAdmission(CacheTable copies)
 
     /// <summary>
     /// Removes the copies that a page of changes names, and moves <see cref="CompleteThrough"/> to the end of the page.
-    /// If the page does not continue the known changes, removes all copies instead. Returns true only in that case.
+    /// If the page does not continue the known changes, removes all copies instead. Returns true if all copies were
+    /// removed.
     /// </summary>
     public bool Advance(InvalidationPage page)
     {
@@ -147,7 +150,7 @@ internal sealed class CopyAdmission(CacheTable copies)
     {
         ChangedKey oldest = _changes.Dequeue();
         _remembersAllAfterSequence = Math.Max(_remembersAllAfterSequence, oldest.Version.Sequence);
-        // If the key has changed again since, its newer change is still in _changes and needs the version.
+        // If the key has changed again since, _latestVersions holds the version of that newer change, and must keep it.
         if (_latestVersions.GetValueOrDefault(oldest.Key) == oldest.Version)
         {
             _latestVersions.Remove(oldest.Key);

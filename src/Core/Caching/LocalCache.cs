@@ -5,13 +5,13 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Caching;
 
 /// <summary>
-/// Serves reads with bounded staleness from copies. Gateways use it, and so do nodes that are not masters. A poller
-/// fetches the changes from an upstream: a node polls the primary, and a gateway polls any node. Thread-safe; reads
-/// take no lock.
+/// Serves reads with bounded staleness from copies. Gateways use this class, and so do nodes that are not masters. A
+/// poller fetches the changes from an upstream: a node polls the primary, and a gateway polls any node. Thread-safe;
+/// reads take no lock.
 /// <para>
-/// The freshness is the time at which the copies were last known to be current. <see cref="Find"/> reads it before it
-/// reads the value. <see cref="Advance"/> removes changed copies before it moves that time forward. Therefore a value
-/// is never older than reported.
+/// The freshness is the time at which the copies were last known to be current. <see cref="Find"/> reads the freshness
+/// first, and then the copy. <see cref="Advance"/> removes changed copies first, and then moves the freshness forward.
+/// Therefore a value is never older than reported.
 /// </para>
 /// </summary>
 internal sealed class LocalCache
@@ -66,9 +66,9 @@ internal sealed class LocalCache
     public bool Contains(string key) => _table.Contains(key);
 
     /// <summary>
-    /// Applies a response of the upstream. Ignores it if another response has advanced the copies since the request.
-    /// Only a page that reaches the upstream's latest change (<see cref="InvalidationPage.IsComplete"/>) makes the
-    /// copies fresher.
+    /// Applies a response of the upstream. Ignores the response if another response has advanced the copies since the
+    /// request. Only a page that reaches the upstream's latest change (<see cref="InvalidationPage.IsComplete"/>) makes
+    /// the copies fresher.
     /// </summary>
     /// <param name="stateAtRequest">The value of <see cref="CurrentState"/> when the request was sent.</param>
     /// <param name="page">The changes.</param>
@@ -107,8 +107,8 @@ internal sealed class LocalCache
 
     /// <summary>
     /// Removes the copies of the keys that this process has deleted by prefix. <paramref name="lastDelete"/> is the log
-    /// position that includes all these deletes. If the copies are already current through it, the poller has removed
-    /// them, and no scan is needed.
+    /// position that includes all these deletes. If the cache is already current through that position, the poller has
+    /// removed those copies, and no scan is needed.
     /// </summary>
     public async Task OnDeletedAsync(DeletedKeys deleted, LogPosition lastDelete)
     {
@@ -161,12 +161,14 @@ internal sealed class LocalCache
     }
 
     /// <summary>
-    /// Updates the copies of the keys that a transaction of this process has written, if it was acknowledged. A key
-    /// gets a copy of its new value if this process knows that value. Otherwise it loses its copy.
+    /// Updates the copies of the keys that an acknowledged transaction of this process has written. A key gets a copy
+    /// of its new value if this process knows that value. Otherwise the key loses its copy.
     /// </summary>
     /// <param name="transaction">The transaction.</param>
-    /// <param name="result">Its result.</param>
-    /// <param name="elapsed">The time since it was sent. It reduces the remaining time to live.</param>
+    /// <param name="result">The transaction's result.</param>
+    /// <param name="elapsed">
+    /// The time since the transaction was sent. This time is subtracted from each time to live.
+    /// </param>
     public void OnWritten(Transaction transaction, in WriteResult result, TimeSpan elapsed)
     {
         if (!result.IsAcknowledged)
@@ -198,9 +200,10 @@ internal sealed class LocalCache
 
     /// <summary>
     /// Checks an entry that a gateway has fetched from a node. Returns <see langword="null"/> if the gateway can serve
-    /// it, otherwise the maximum age for a second fetch. The entry can be too old, because the node's staleness bound
-    /// can be longer than <paramref name="bound"/>, the gateway's limit for this read. This cache can also know a newer
-    /// change of the key already. The second fetch then accepts no age at all.
+    /// the entry. Otherwise the gateway must fetch the entry again, and the result is the maximum age for that fetch.
+    /// The result is zero if this cache already knows a newer change of the key. The result is
+    /// <paramref name="bound"/>, the gateway's age limit for this read, if the entry is older than that limit. This can
+    /// happen because the node may have a longer staleness bound.
     /// </summary>
     public TimeSpan? MaxAgeForRefetch(in ReadResult result, TimeSpan bound)
     {
@@ -226,7 +229,7 @@ internal sealed class LocalCache
         }
     }
 
-    /// <summary>Removes all copies. The cache accepts no new ones until the next response of the upstream.</summary>
+    /// <summary>Removes all copies. The cache accepts no new copies until the next response of the upstream.</summary>
     public void Clear()
     {
         lock (_lock)
@@ -252,7 +255,8 @@ internal sealed class LocalCache
             return false;
         }
 
-        // ExpiresAt refers to the primary's clock, which this process does not have.
+        // ExpiresAt is a time on the primary's clock. This process cannot read that clock, so the remaining time to
+        // live is unknown.
         if (write.ExpiresAt is not null)
         {
             return false;

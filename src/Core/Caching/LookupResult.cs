@@ -12,7 +12,8 @@ namespace Diststore.Core.Caching;
 /// A lower bound of the entry's remaining time to live, if it expires.
 /// </param>
 /// <param name="IsExpiryUnknown">
-/// True if the entry has an expiry time, but there is no estimate of the primary's clock.
+/// True if the entry has an expiry time, but this process has no estimate of the primary's clock, and so cannot tell
+/// whether the entry has expired.
 /// </param>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct LookupResult(
@@ -32,7 +33,7 @@ internal readonly record struct LookupResult(
 
     /// <summary>
     /// Returns the result of a read that this process, <paramref name="processName"/>, answers. Returns
-    /// <see langword="null"/> if there is no entry, or if it is not fresh enough.
+    /// <see langword="null"/> if there is no entry, or if the entry is not fresh enough.
     /// </summary>
     public ReadResult? ToResult(in ReadOptions options, TimeSpan stalenessBound, string processName)
     {

@@ -8,27 +8,27 @@ internal enum ReadSourceKind
     /// <summary>None: the node is starting or has stopped.</summary>
     None = 0,
 
-    /// <summary>Its copies.</summary>
+    /// <summary>The node's copies.</summary>
     Copies = 1,
 
-    /// <summary>Its store, as a secondary. Entries expire by an estimate of the primary's clock.</summary>
+    /// <summary>The store of a secondary. Entries expire by an estimate of the primary's clock.</summary>
     Store = 2,
 
-    /// <summary>Its store, as the primary. Entries expire by its own clock.</summary>
+    /// <summary>The store of the primary. Entries expire by the node's own clock.</summary>
     StoreAsPrimary = 3,
 }
 
 /// <summary>
 /// Describes the data from which a node serves local reads, and its freshness. Immutable, so thread-safe. A reader
-/// takes the current instance before it reads the value. The node scheduler removes stale data before it publishes the
-/// next instance. Therefore a value is never older than reported.
+/// takes the current <c>ReadSource</c> first, and then reads the entry. The node updates its data first, and then
+/// publishes the next <c>ReadSource</c>. Therefore a value is never older than reported.
 /// </summary>
 /// <param name="Kind">The source.</param>
 /// <param name="History">The history id of a master's store.</param>
 /// <param name="CurrentAsOf">
 /// The time at which a master's store was last known to be current. It is <see cref="FreshnessTimestamp.Always"/> if no
-/// other node can become the primary, because every write then goes through this store. <see cref="LocalCache"/> has
-/// the freshness of copies.
+/// other node can become the primary, because every write then goes through this store. For copies, use
+/// <see cref="LocalCache.CurrentState"/> instead.
 /// </param>
 /// <param name="Clock">An estimate of the primary's clock, for a secondary.</param>
 internal sealed record ReadSource(
@@ -44,21 +44,21 @@ internal sealed record ReadSource(
     public bool IsFromStore => Kind is ReadSourceKind.Store or ReadSourceKind.StoreAsPrimary;
 
     /// <summary>
-    /// Returns the maximum age of a master's data; <see cref="TimeSpan.MaxValue"/> if that is unknown.
+    /// Returns the maximum age of a master's data; <see cref="TimeSpan.MaxValue"/> if the age is unknown.
     /// </summary>
     public TimeSpan Age(TimeProvider time) => CurrentAsOf.Age(time);
 
     /// <summary>
     /// Returns the current time on the primary's clock: exact on the primary, an upper bound on the secondary;
-    /// <see langword="null"/> if it is unknown. Entries that expire cannot be served without it.
+    /// <see langword="null"/> if it is unknown. Entries with an expiry time cannot be served while the time is unknown.
     /// </summary>
     public DateTimeOffset? ReadPrimaryClock(TimeProvider time) =>
         Kind == ReadSourceKind.StoreAsPrimary ? time.GetUtcNow() : Clock?.UpperBound(time);
 }
 
 /// <summary>
-/// An upper bound of the primary's clock: the time in a response, plus all time since the request was sent. It holds
-/// unless the primary's clock is set forward.
+/// An upper bound of the primary's clock: the time in a response, plus all time since the request was sent. The bound
+/// holds unless the primary's clock is set forward.
 /// </summary>
 /// <param name="PrimaryClock">The primary's clock in the response.</param>
 /// <param name="Sent">When the request was sent.</param>

@@ -80,8 +80,8 @@ internal sealed class RecentChanges
 
     /// <summary>
     /// Returns the changes after a position of <see cref="History"/>. If the position is <see langword="null"/>, or if
-    /// its next changes are no longer here, the page tells the caller to drop all its copies. <paramref name="age"/> is
-    /// the age of this node's data, which the page passes on.
+    /// some changes after the position are no longer in memory, the page tells the caller to drop all its copies.
+    /// <paramref name="age"/> is the age of this node's data, and becomes <see cref="InvalidationPage.Age"/>.
     /// </summary>
     public InvalidationPage PageAfter(LogPosition? since, TimeSpan age)
     {

@@ -6,8 +6,9 @@ namespace Diststore.Core.Caching;
 
 /// <summary>
 /// Entries in memory, bounded in bytes. SIEVE (Zhang et al., NSDI 2024) selects the entry to evict: a cursor, the
-/// paper's "hand", moves from the oldest entry to the newest. It evicts the first entry that was not read since the
-/// hand last passed it. Each entry is in a slot, which adds that flag and the links of a list.
+/// paper's "hand", moves from the oldest entry to the newest. The first entry that was not read since the hand last
+/// passed it is evicted. Each entry is held by a <see cref="SieveSlot"/>, which also has the flag
+/// <see cref="SieveSlot.WasRead"/> and the links of the list.
 /// <para>Reads are thread-safe and take no lock. Callers must serialize writes.</para>
 /// </summary>
 internal sealed class SieveTable<TSlot>
@@ -46,7 +47,10 @@ internal sealed class SieveTable<TSlot>
     /// </summary>
     public bool TryGet(string key, [MaybeNullWhen(false)] out TSlot slot) => _slots.TryGetValue(key, out slot);
 
-    /// <summary>Adds the newest slot, replaces the one with the same key, and evicts others until all fit.</summary>
+    /// <summary>
+    /// Adds a slot as the newest one. Replaces any slot with the same key, and evicts other slots until the new slot
+    /// fits.
+    /// </summary>
     /// <param name="slot">A new slot whose entry is not larger than the limit.</param>
     public void Set(TSlot slot)
     {
@@ -92,8 +96,9 @@ internal sealed class SieveTable<TSlot>
         SetTotals(bytes: 0, count: 0);
     }
 
-    // The hand's first round clears WasRead in all slots, but concurrent readers can set it again. So that the search
-    // ends, the hand stops after two rounds and evicts the entry there, even if it was read.
+    // The hand's first round clears WasRead in all slots, but concurrent readers can set it again. The search could
+    // then go on forever. So the hand stops after two rounds, and the entry under it is evicted even if that entry was
+    // read.
     private void EvictOne()
     {
         int maxSteps = 2 * _count;
@@ -155,7 +160,7 @@ internal class SieveSlot
     }
 
     /// <summary>
-    /// Protects the entry from eviction when the table's search for an entry to evict next passes it. Thread-safe.
+    /// Marks the entry as read, so that the next search for an entry to evict skips it once. Thread-safe.
     /// </summary>
     public void MarkRead()
     {

@@ -28,8 +28,7 @@ internal sealed class AsyncCondition
             return false;
         }
 
-        // Timeouts are common, and an exception for each would cost more than the work that follows.
-        // SuppressThrowing below avoids that exception.
+        // SuppressThrowing avoids a TimeoutException. Timeouts are common here, and exceptions are expensive.
         Task notified = WaitAsync().WaitAsync(timeout, time, stopping);
         await notified.ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext

@@ -1,9 +1,9 @@
 namespace Diststore.Core.Concurrency;
 
 /// <summary>
-/// Limits concurrency. Excess callers wait in order until a timeout; if the queue is full, they are rejected. Callers
-/// can have a weight, such as bytes. The limit then applies to the sum of the weights. A caller whose weight exceeds
-/// the limit runs alone. Thread-safe.
+/// Limits concurrency. Callers beyond the limit wait in a queue. A caller is rejected if the queue is full, or if its
+/// wait times out. Callers can have a weight, such as bytes. The limit then applies to the sum of the weights. A caller
+/// whose weight exceeds the limit runs alone. Thread-safe.
 /// </summary>
 /// <param name="limit">The maximum number of concurrent callers, or the maximum sum of their weights.</param>
 /// <param name="maxWaiting">The maximum number of waiting callers.</param>
@@ -12,7 +12,7 @@ namespace Diststore.Core.Concurrency;
 /// <param name="options">
 /// Decides where waiting callers continue. With <see cref="TaskCreationOptions.None"/>, they continue on their own
 /// scheduler, as a node needs. Callers without a scheduler need
-/// <see cref="TaskCreationOptions.RunContinuationsAsynchronously"/>. Otherwise they would run inside
+/// <see cref="TaskCreationOptions.RunContinuationsAsynchronously"/>. Without that option, they would continue inside
 /// <see cref="Release"/>.
 /// </param>
 public sealed class ConcurrencyLimiter(
@@ -128,7 +128,7 @@ public sealed class ConcurrencyLimiter(
                 _waiting.Remove(waiter);
             }
 
-            // This caller may have blocked the queue. The next one can have a smaller weight, and fit now.
+            // This caller may have blocked the queue. The next waiter may have a smaller weight, and may fit now.
             AdmitWaiters();
             return false;
         }

@@ -3,7 +3,7 @@ namespace Diststore.Core.Concurrency;
 /// <summary>
 /// The scheduler of a node. It runs tasks one at a time, in order, so the node's state needs no locks. A method on the
 /// scheduler runs to its first await without interruption. Tasks usually run on the thread pool. But waking a pool
-/// thread costs more than most tasks. So a thread that queues a task for an idle node can run it itself, see
+/// thread costs more than most tasks. So a thread that queues a task for an idle node may run that task directly, see
 /// <see cref="LendThread"/>.
 /// </summary>
 public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
@@ -11,7 +11,7 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
     // After this many tasks, the scheduler releases its thread, so that other nodes in the process can run.
     private const int MaxTasksPerRun = 256;
 
-    // A lent thread (see LendThread) has work of its own, so the scheduler gives it back after fewer tasks.
+    // A lent thread (see LendThread) has work of its own, so the scheduler gives the thread back after fewer tasks.
     private const int MaxTasksOnLentThread = 16;
 
     [ThreadStatic]
@@ -24,9 +24,9 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
     public override int MaximumConcurrencyLevel => 1;
 
     /// <summary>
-    /// Allows or forbids the current thread to run tasks of an idle node. A lent thread runs them when it queues a
-    /// task, or completes a task that the node awaits. It must not hold a lock at that time. Returns the previous
-    /// setting.
+    /// Allows or forbids the current thread to run tasks of an idle node. A thread that is allowed to is called lent. A
+    /// lent thread may run the node's tasks whenever it queues a task, or completes a task that the node awaits. The
+    /// thread must not hold a lock at those moments. Returns the previous setting.
     /// </summary>
     public static bool LendThread(bool isLent = true)
     {
@@ -106,7 +106,8 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
             return false;
         }
 
-        // A task without an execution context would inherit that of this thread, and with it the caller's trace span.
+        // While the flow is suppressed, the queued task has no execution context of its own. On this thread it would
+        // run in the caller's context, and so inside the caller's trace span.
         if (ExecutionContext.IsFlowSuppressed())
         {
             return false;

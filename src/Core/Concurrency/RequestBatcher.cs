@@ -6,11 +6,14 @@ namespace Diststore.Core.Concurrency;
 /// Combines concurrent requests into batch calls. While <see cref="BatchLimits.MaxConcurrentCalls"/> calls are in
 /// progress, new requests wait for the next call. The size of a batch therefore follows the load, and a single request
 /// is sent at once. Equal requests are sent once. A request never joins a batch that was already sent, so its response
-/// is not older than the request. Thread-safe. If the callers run on a task scheduler, the calls run on it too.
+/// is not older than the request. Thread-safe. If the callers of <see cref="SendAsync"/> run on a task scheduler, the
+/// batch calls run on that scheduler too.
 /// </summary>
 /// <typeparam name="TRequest">A request; compared for equality.</typeparam>
 /// <typeparam name="TResponse">A response.</typeparam>
-/// <param name="send">Sends a batch. Returns the responses in the same order; the last ones can be missing.</param>
+/// <param name="send">
+/// Sends a batch. Returns the responses in the order of the requests. It may return fewer responses than requests.
+/// </param>
 /// <param name="rejection">
 /// The response that a request gets if too many batches are waiting, or if its batch has waited longer than
 /// <paramref name="timeout"/>.
@@ -56,8 +59,8 @@ public sealed class RequestBatcher<TRequest, TResponse>(
         return index < responses.Length ? responses[index] : default;
     }
 
-    // Adds the request to the open batch, and sends that batch if another call is allowed. Returns null if too many
-    // batches are waiting.
+    // Adds the request to the open batch, and sends that batch if fewer than MaxConcurrentCalls calls are running.
+    // Returns null if too many batches are waiting.
     private Batch? AddToBatch(TRequest request, out int index)
     {
         Batch batch;
@@ -126,7 +129,8 @@ public sealed class RequestBatcher<TRequest, TResponse>(
         }
     }
 
-    // Returns the next batch to send. If no request is waiting, returns null and counts this call as ended.
+    // Returns the next batch to send. If no request is waiting, returns null and lowers _runningCalls, because
+    // SendBatchesAsync then ends.
     private Batch? TakeNextBatch()
     {
         lock (_lock)

@@ -1,8 +1,8 @@
 namespace Diststore.Core.Concurrency;
 
 /// <summary>
-/// Decides what a retry loop logs: each reason for a failure once, and the first success after it. Otherwise a long
-/// outage would fill the log. Not thread-safe.
+/// Decides what a retry loop logs: each reason for a failure once, and the first success after a failure. Otherwise a
+/// long outage would fill the log. Not thread-safe.
 /// </summary>
 public sealed class RetryLog
 {
@@ -13,7 +13,8 @@ public sealed class RetryLog
     public const int MaxReasons = 16;
 
     /// <summary>
-    /// The length of the prefix by which reasons are compared. It leaves out counters at the end of a long reason.
+    /// Reasons are compared by this many first characters only. So a counter at the end of a long reason does not make
+    /// the reason new.
     /// </summary>
     public const int ComparedCharacters = 120;
 

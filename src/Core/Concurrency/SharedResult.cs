@@ -1,11 +1,11 @@
 namespace Diststore.Core.Concurrency;
 
 /// <summary>
-/// Caches the result of an operation for a period, and returns it to all callers. The operation runs at most once in a
-/// period, and never twice at the same time. Thread-safe.
+/// Caches the result of an operation for a period, and returns that result to all callers. The operation runs at most
+/// once in a period, and never twice at the same time. Thread-safe.
 /// </summary>
-/// <param name="run">The operation. It must end on its own.</param>
-/// <param name="period">How long a result is returned, from the start of its operation.</param>
+/// <param name="run">The operation. It needs its own timeout, because this class never cancels it.</param>
+/// <param name="period">How long a result stays cached, counted from the start of the operation.</param>
 /// <param name="time">The clock.</param>
 public sealed class SharedResult<T>(Func<Task<T>> run, TimeSpan period, TimeProvider time)
 {

@@ -2,8 +2,8 @@ namespace Diststore.Core.Concurrency;
 
 /// <summary>
 /// Shares calls among callers with the same key. A key has at most one running call, and one next call, which starts
-/// when the running one has ended. A call runs on the scheduler of the caller that started it, and must end on its own.
-/// Thread-safe.
+/// when the running one has ended. A call runs on the scheduler of the caller that started it, and needs its own
+/// timeout, because this class never cancels a call. Thread-safe.
 /// </summary>
 internal class SingleFlight<TKey, T>
     where TKey : notnull
@@ -55,7 +55,7 @@ internal class SingleFlight<TKey, T>
     private async Task<T> RunAsync(TKey key, Func<Task<T>> call, Task? previous)
     {
         // Always yields. Otherwise the call could end before it is in _calls. A failure of the previous call is ignored
-        // here, because the callers of that call get it.
+        // here, because the callers of the previous call get that exception.
         previous ??= Task.CompletedTask;
         await previous.ConfigureAwait(
             ConfigureAwaitOptions.ForceYielding

@@ -36,8 +36,11 @@ public static class NodeRoles
 
 /// <summary>The state of one live node.</summary>
 /// <param name="Name">Its name.</param>
-/// <param name="Role">Its role in the newest view known to it or to the node that collected this status.</param>
-/// <param name="Reachable">True if it answered. If not, its key count, positions and epoch are zero.</param>
+/// <param name="Role">
+/// Its role. The role is taken from the newer of two views: this node's own, and that of the node that collected this
+/// status.
+/// </param>
+/// <param name="Reachable">True if the node answered. If not, its key count, positions and epoch are zero.</param>
 /// <param name="Keys">The number of keys that it holds, as a master, as copies, or local-only.</param>
 /// <param name="Applied">The last position that its reads include.</param>
 /// <param name="Last">The end of its log.</param>
@@ -59,10 +62,15 @@ public sealed record NodeStatus(
     [property: Id(9)] bool RequiresToken = false
 );
 
-/// <summary>A missing master that the cluster waits for: one in sync, or one with a restart reservation.</summary>
+/// <summary>
+/// A master that does not answer, and that the cluster waits for because the master is in sync or has a restart
+/// reservation.
+/// </summary>
 /// <param name="Name">Its name.</param>
-/// <param name="Since">When the node that collected this status first missed it, by that node's clock.</param>
-/// <param name="IsInMaintenance">True if an operator announced that it stops for a while.</param>
+/// <param name="Since">
+/// When the node that collected this status first got no answer from the master, by the collecting node's clock.
+/// </param>
+/// <param name="IsInMaintenance">True if an operator announced that the master stops for a while.</param>
 [GenerateSerializer, Immutable, Alias("diststore.missingmaster")]
 public sealed record MissingMaster(
     [property: Id(0)] string Name,
@@ -100,9 +108,10 @@ public sealed record VoterStatus(
 [GenerateSerializer, Immutable, Alias("diststore.downnode")]
 public sealed record DownNode([property: Id(0)] string Name, [property: Id(1)] DateTimeOffset Since);
 
-/// <summary>The voters, as one of them sees them.</summary>
+/// <summary>One voter's report on all voters.</summary>
 /// <param name="Number">
-/// The number of changes to the set of voters. The report with the highest number is current.
+/// The number of the set of voters, which rises with each change of the set. The report with the highest number is
+/// current.
 /// </param>
 /// <param name="Voters">The voters; empty if the node is not a voter.</param>
 /// <param name="Own">The address of the voter that made this report.</param>
@@ -116,7 +125,10 @@ public sealed record VoterReport(
     /// <summary>The report of a node that is not a voter.</summary>
     public static VoterReport None { get; } = new(Number: 0, Voters: []);
 
-    /// <summary>Merges the newest reports. A voter counts as answering if any of them says so.</summary>
+    /// <summary>
+    /// Merges the reports with the highest <see cref="Number"/>. A voter counts as answering if any of these reports
+    /// says so.
+    /// </summary>
     public static VoterReport Merge(IReadOnlyCollection<VoterReport> reports)
     {
         long newestNumber = reports.Select(static report => report.Number).DefaultIfEmpty().Max();
@@ -138,7 +150,7 @@ public sealed record VoterReport(
 
 /// <summary>The state of the cluster, as one node sees it.</summary>
 /// <param name="Masters">The masters; null before the first election.</param>
-/// <param name="Nodes">All live nodes, by name.</param>
+/// <param name="Nodes">All live nodes, sorted by name.</param>
 /// <param name="Node">The node that answered the caller.</param>
 /// <param name="Availability">Tells whether writes can be acknowledged now.</param>
 /// <param name="Warnings">The problems that operators should act on. Each begins with the name of a process.</param>

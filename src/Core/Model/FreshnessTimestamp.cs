@@ -1,9 +1,9 @@
 namespace Diststore.Core.Model;
 
 /// <summary>
-/// The time at which data was last known to be current. It is a timestamp of this process' monotonic clock,
-/// <see cref="Always"/>, or by default <see cref="Never"/>. Clocks of different processes are never compared. Instead,
-/// the age in a response is subtracted from the time at which the request was sent.
+/// The time at which data was last known to be current. It is one of three things: a timestamp of this process'
+/// monotonic clock, <see cref="Always"/>, or <see cref="Never"/> (the default). Clocks of different processes are never
+/// compared. Instead, the age in a response is subtracted from the time at which the request was sent.
 /// </summary>
 internal readonly record struct FreshnessTimestamp
 {
@@ -37,7 +37,7 @@ internal readonly record struct FreshnessTimestamp
     /// <summary>The current time.</summary>
     public static FreshnessTimestamp Now(TimeProvider time) => new(Kind.Moment, time.GetTimestamp());
 
-    /// <summary>Returns the later one.</summary>
+    /// <summary>Returns the later of two times.</summary>
     public static FreshnessTimestamp Later(FreshnessTimestamp one, FreshnessTimestamp other) =>
         other.IsLaterThan(one) ? other : one;
 
@@ -67,8 +67,8 @@ internal readonly record struct FreshnessTimestamp
     }
 
     /// <summary>
-    /// Returns the time that is earlier by an age; <see cref="Never"/> if that age is unknown or out of range.
-    /// <see cref="Never"/> and <see cref="Always"/> stay as they are.
+    /// Returns this time minus an age; <see cref="Never"/> if that age is unknown or out of range. <see cref="Never"/>
+    /// and <see cref="Always"/> stay as they are.
     /// </summary>
     public FreshnessTimestamp Minus(TimeSpan age, TimeProvider time)
     {

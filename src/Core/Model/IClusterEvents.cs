@@ -34,7 +34,7 @@ public enum EventLevel
 /// <summary>An event of the cluster.</summary>
 /// <param name="Id">Identifies the event. All nodes use the same id.</param>
 /// <param name="Time">When it happened, by the clock of the node that recorded it.</param>
-/// <param name="Node">The node that recorded it, or the node that the event is about.</param>
+/// <param name="Node">The node that the event is about. By default, this is the node that recorded the event.</param>
 /// <param name="Kind">The kind of the event, for programs.</param>
 /// <param name="Level">The importance.</param>
 /// <param name="Text">A short sentence for operators, without a final period.</param>
@@ -62,7 +62,9 @@ public enum OperatorAction
     /// <summary>A master handed its role to another node.</summary>
     StepDown = 0,
 
-    /// <summary>The maintenance of a master began, or ended if its duration is zero.</summary>
+    /// <summary>
+    /// The maintenance of a master began, or it ended if <see cref="OperatorRequest.Duration"/> is zero.
+    /// </summary>
     Maintenance = 1,
 
     /// <summary>A node became the primary of a new history.</summary>
@@ -74,7 +76,7 @@ public enum OperatorAction
 
 /// <summary>An operator's completed request.</summary>
 /// <param name="Action">The request.</param>
-/// <param name="Node">The node that it concerns.</param>
+/// <param name="Node">The node that the request concerns.</param>
 /// <param name="Token">The name of the operator's bearer token; <see langword="null"/> if none is required.</param>
 /// <param name="Duration">The length of a maintenance.</param>
 [GenerateSerializer, Immutable, Alias("diststore.operatorrequest")]

@@ -12,19 +12,24 @@ public interface IDiststore
     /// <summary>True if this process cannot reach the primary, see <see cref="Availability.HasLostPrimary"/>.</summary>
     bool HasLostPrimary { get; }
 
-    /// <summary>Reads a key from this node if its entry is fresh enough, otherwise from another node.</summary>
+    /// <summary>
+    /// Reads a key from this process if the local entry is fresh enough, otherwise from another node.
+    /// </summary>
     ValueTask<ReadResult> GetAsync(
         string key,
         ReadOptions options = default,
         CancellationToken cancellationToken = default
     );
 
-    /// <summary>Reads many keys, each like <see cref="GetAsync"/>. A strong read returns all from one state.</summary>
+    /// <summary>
+    /// Reads many keys, each like <see cref="GetAsync"/>. A strong read takes all keys from one state.
+    /// </summary>
     ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Does all writes of a transaction or none. Returns when every in-sync master has them. After a cancellation,
-    /// the primary drops the transaction if it still waits in the primary's queue. The result still tells the outcome.
+    /// Does all writes of a transaction or none. Returns when every in-sync master has the writes. After a
+    /// cancellation, the primary drops the transaction unless it has evaluated the transaction already. A cancelled
+    /// call also returns a result, which tells the outcome.
     /// </summary>
     ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default);
 
@@ -38,7 +43,7 @@ public interface IDiststore
     ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Returns each key's latest applied change after a position, ascending. If there is none, waits up to
+    /// Returns each key's latest applied change after a position, in log order. If there is no such change, waits up to
     /// <see cref="ChangesQuery.Wait"/>.
     /// </summary>
     ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default);
@@ -56,7 +61,7 @@ public interface IDiststore
 /// <summary>Extensions of <see cref="IDiststore"/>.</summary>
 public static class DiststoreExtensions
 {
-    /// <summary>Writes one key. Returns when every in-sync master has persisted it.</summary>
+    /// <summary>Writes one key. Returns when every in-sync master has persisted the write.</summary>
     public static ValueTask<WriteResult> WriteAsync(
         this IDiststore diststore,
         Write write,
@@ -74,7 +79,7 @@ public interface INodeAccess
     /// <summary>Reads a key from what the node holds: as a master, as a copy, or local-only.</summary>
     ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken = default);
 
-    /// <summary>Writes an entry on the node only. Returns when reads on all nodes find it.</summary>
+    /// <summary>Writes an entry on the node only. Returns when reads on all nodes can find the entry.</summary>
     ValueTask<WriteResult> PutLocalAsync(
         string? node,
         string key,
@@ -99,7 +104,7 @@ public interface INodeAccess
     ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Ends a backup that <paramref name="node"/> has started. Otherwise it would block other backups.
+    /// Ends a backup that <paramref name="node"/> has started. A backup that is not ended would block other backups.
     /// </summary>
     ValueTask EndBackupAsync(string node, Guid id);
 
@@ -110,8 +115,8 @@ public interface INodeAccess
     ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Makes the named node the primary of a new history, which begins with its data. Only allowed if no master that
-    /// was in sync is left. Acknowledged writes may be lost, which <paramref name="acceptsDataLoss"/> must permit.
+    /// Makes the named node the primary of a new history, which begins with that node's data. Only allowed if no master
+    /// that was in sync is left. Acknowledged writes may be lost, so <paramref name="acceptsDataLoss"/> must be true.
     /// </summary>
     ValueTask<RoleResult> ForceElectionAsync(
         string node,
@@ -120,8 +125,8 @@ public interface INodeAccess
     );
 
     /// <summary>
-    /// Announces that a master will stop briefly. If it stops within <paramref name="time"/>, at most a day, it gets a
-    /// restart reservation. A time of zero ends the maintenance.
+    /// Announces that a master will stop briefly. If the master stops within <paramref name="time"/>, it gets a restart
+    /// reservation. The time may be at most a day. A time of zero ends the maintenance.
     /// </summary>
     ValueTask<RoleResult> StartMaintenanceAsync(
         string node,
@@ -172,7 +177,10 @@ public enum WriteOutcome
     /// <summary>Acknowledged. All operations of the transaction were done.</summary>
     Done = 10,
 
-    /// <summary>An operation is impossible with the key's value. Nothing was done.</summary>
+    /// <summary>
+    /// An operation is impossible in the key's current state, such as an addition to a value that is no number. Nothing
+    /// was done.
+    /// </summary>
     Conflict = 11,
 
     /// <summary>The new values are too large. Nothing was done.</summary>
@@ -200,13 +208,14 @@ public enum WriteOutcome
 /// <param name="Version">The version that the write created, if it is acknowledged.</param>
 /// <param name="Node">The node that answered the caller.</param>
 /// <param name="Detail">
-/// The reason, if the write is not acknowledged. It does not say whether the write took effect. A sender that made
-/// several attempts may replace the outcome of the last one, for example with <see cref="WriteOutcome.Unknown"/>, and
-/// keeps this text.
+/// The reason, if the write is not acknowledged. Only <paramref name="Outcome"/> tells whether the write took effect:
+/// after several attempts, this text can describe the refusal of the last attempt, while the outcome is
+/// <see cref="WriteOutcome.Unknown"/> because of an earlier attempt.
 /// </param>
 /// <param name="History">The id of the history that the version belongs to.</param>
 /// <param name="Results">
-/// The outcome of each operation, if the caller cannot derive it from <paramref name="Version"/>.
+/// The result of each operation; <see langword="null"/> if the caller can derive the results from
+/// <paramref name="Version"/>.
 /// </param>
 /// <param name="Failed">The indexes of the transaction's conditions that do not hold.</param>
 /// <param name="IsReplay">
@@ -214,7 +223,7 @@ public enum WriteOutcome
 /// </param>
 /// <param name="Run">The result of a run of commands, if it is acknowledged.</param>
 /// <param name="Committed">
-/// The primary's committed position, if it has evaluated the write. The sender uses it as the
+/// The primary's committed position, if the primary has evaluated the write. The sender uses this position as the
 /// <see cref="IdempotencyToken.Position"/> of its next requests.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.writeresult")]
@@ -296,12 +305,12 @@ public sealed record DeletedKeys(
 /// <param name="IsStrong">True if the listing is linearizable, as in <see cref="ReadOptions"/>.</param>
 /// <param name="Fields">The fields to return.</param>
 /// <param name="Cursor">
-/// A <see cref="ListResult.NextCursor"/> instead of <paramref name="After"/>. If it is 0 or the primary no longer knows
-/// it, the listing starts at the first key.
+/// A <see cref="ListResult.NextCursor"/> instead of <paramref name="After"/>. If the cursor is 0, or the primary no
+/// longer knows the cursor, the listing starts at the first key.
 /// </param>
 /// <param name="Snapshot">
-/// A random id that all pages of a listing share, so that they leave out keys that are added after the first page. See
-/// <see cref="HeadScan.Snapshot"/>. Such a listing includes expired keys.
+/// A random id that all pages of a listing share, so that the pages leave out keys that are added after the first page.
+/// See <see cref="HeadScan.Snapshot"/>. Such a listing includes expired keys.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.listquery")]
 public sealed record ListQuery(
@@ -358,12 +367,14 @@ public sealed record ListedKey(
 /// <param name="Position">The primary's applied position when the page was read.</param>
 /// <param name="Node">The node that answered the caller.</param>
 /// <param name="Detail">A text for the caller, if no primary answered.</param>
-/// <param name="IsBusy">The primary already builds too many pages. Try again later.</param>
-/// <param name="Count">The number of keys through <paramref name="Next"/>, if only that was requested.</param>
+/// <param name="IsBusy">True if the primary is already building too many pages. Try again later.</param>
+/// <param name="Count">
+/// The number of keys that this page covers, if the query asked for <see cref="ListFields.Count"/>.
+/// </param>
 /// <param name="ValueBytes">The total size of the values of the counted keys, in bytes.</param>
 /// <param name="NextCursor">
-/// A number that stands for <paramref name="Next"/>, if the query had a cursor. Only the primary that returned it knows
-/// its key, and it remembers only its latest cursors.
+/// A number that stands for <paramref name="Next"/>, if the query had a cursor. Only the primary that returned this
+/// number can translate it back into the key. That primary remembers only its latest cursors.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.listresult")]
 public sealed record ListResult(

@@ -1,7 +1,7 @@
 namespace Diststore.Core.Model;
 
 /// <summary>
-/// The rule for names of nodes and clusters. Directories are named after them, so a name of only dots, such as
+/// The rule for names of nodes and clusters. These names become names of directories, so a name of only dots, such as
 /// <c>..</c>, is not allowed.
 /// </summary>
 public static class NodeNames

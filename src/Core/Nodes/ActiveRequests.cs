@@ -18,9 +18,9 @@ internal sealed class ActiveRequests(NodeContext context)
     public void End() => Interlocked.Decrement(ref _count);
 
     /// <summary>
-    /// Runs a request on the node's scheduler. If the request throws because the node stops or its store has failed,
-    /// the result is <paramref name="whenStopped"/>. A write throws so only while it still looks for the primary, so it
-    /// was not done.
+    /// Runs a request on the node's scheduler. If the request throws because the node stops or the store has failed,
+    /// the result is <paramref name="whenStopped"/>. For a write, this result may say "not done", because
+    /// <c>WritePath</c> throws only if no attempt can have been done.
     /// </summary>
     public async Task<T> ServeAsync<T>(Func<Task<T>> request, T whenStopped, CancellationToken cancellationToken)
     {

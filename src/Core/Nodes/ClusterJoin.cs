@@ -8,13 +8,13 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes;
 
 /// <summary>
-/// Checks before a node joins that its store belongs to this cluster. If the store belongs to another cluster but holds
-/// no data, it is reset and the node may join. If it holds data of another cluster, the node must not join. Node
-/// scheduler only.
+/// Checks before a node joins that its store belongs to this cluster. A store of another cluster is reset if it holds
+/// no data. If it holds data, the node must not join. Node scheduler only.
 /// </summary>
 internal sealed class ClusterJoin(NodeContext context)
 {
-    // While a cluster starts, the registry is unavailable for a moment. So only a longer wait for it is logged.
+    // While a cluster starts, the registry is unavailable for a moment. So the wait is logged only after this many
+    // attempts.
     private const int AttemptsBeforeLoggingWait = 8;
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(250);
@@ -85,8 +85,8 @@ internal sealed class ClusterJoin(NodeContext context)
         }
     }
 
-    // Returns the newest view that a running master has. The registry may have lost the view while the masters still
-    // run. A node with the role Copies is not a master.
+    // Returns the newest view that a running master has, in case the registry has lost the view. Every role except
+    // Copies is a master's role.
     private async Task<MasterView?> FindViewOfMastersAsync()
     {
         PingReply?[] replies = await context.PingOthersAsync();
@@ -96,9 +96,10 @@ internal sealed class ClusterJoin(NodeContext context)
             .MaxBy(static view => view?.Epoch);
     }
 
-    // Resets a store without entries, so that it belongs to no cluster. The store may still hold tombstones and
-    // internal rows. A full sync with one empty page removes them. If the store adopts a newer view meanwhile, the node
-    // belongs to that view's cluster, and the store refuses the remaining steps.
+    // Resets a store without entries, so that it belongs to no cluster. Tombstones and internal rows may remain, so
+    // this method writes a full sync that consists of one empty page. If the store adopts a view above
+    // former.HighestEpoch meanwhile, the node belongs to that view's cluster, and the store refuses the remaining
+    // steps.
     private async Task ForgetClusterAsync(StoreState former)
     {
         IStore store = context.Store;

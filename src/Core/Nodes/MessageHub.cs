@@ -8,42 +8,45 @@ namespace Diststore.Core.Nodes;
 
 /// <summary>
 /// Passes each published message (Redis <c>PUBLISH</c>) to all processes that have subscribers, in the same order for
-/// all. It works only while its node is the primary. Each such process registers here, and polls that registration, its
-/// <em>link</em>. Each poll also confirms the messages of the previous reply. A process gets every message once, or the
-/// outcome <see cref="MessageOutcome.Gap"/> if its link is gone. Node scheduler only.
+/// all. Only the hub of the primary does this. Each process with subscribers registers there. The registration is
+/// called a <em>link</em>, and the process polls its link for messages. Each poll also confirms the messages of the
+/// previous reply. A process gets every message once, or the outcome <see cref="MessageOutcome.Gap"/> if its link is
+/// closed. Node scheduler only.
 /// </summary>
 internal sealed class MessageHub(NodeContext context, RoleManager roleManager, PrimaryLocator locator)
 {
-    /// <summary>Limits the bytes of messages that some link has not confirmed. Further messages are refused.</summary>
+    /// <summary>
+    /// Limits the total size of the messages that not all links have confirmed yet. Further messages are refused.
+    /// </summary>
     public const int MaxBytes = 16 << 20;
 
     /// <summary>Limits the number of links, and of remembered publishers.</summary>
     public const int MaxProcesses = 4096;
 
     /// <summary>
-    /// The time after which a link that is not polled is closed. Until then all publishers wait for that link's
-    /// confirmation.
+    /// A link is <em>silent</em>, and is closed, if it was not polled for this long. Until it is closed, all publishers
+    /// wait for its confirmation.
     /// </summary>
     public static readonly TimeSpan MaxSilence = TimeSpan.FromSeconds(1);
 
-    // Limits the messages in the reply to a poll. The messages of one publish request are never split, so the reply can
-    // exceed the limit by those.
+    // Limits the size of the messages in the reply to a poll. A Delivery is never split, so the last Delivery of a
+    // reply can exceed the limit.
     private const int MaxReplyBytes = 1 << 20;
 
     // The longest time for which a poll waits for new messages.
     private static readonly TimeSpan PollWait = TimeSpan.FromMilliseconds(500);
 
-    // The longest time for which a publisher waits for the confirmations of all links. Its reply counts only the
-    // receivers that were confirmed by then. It exceeds MaxSilence, so that a silent link is closed first.
+    // The longest time for which a publisher waits for the confirmations of all links. It is longer than MaxSilence, so
+    // that a silent link is closed before the wait ends. The reply to the publisher counts only confirmed receivers.
     private static readonly TimeSpan PublishWait = MaxSilence + TimeSpan.FromMilliseconds(400);
 
     private static readonly MessageReply Done = new(MessageOutcome.Done);
 
     private readonly Dictionary<Guid, Link> _links = [];
 
-    // The highest MessageRequest.Number of each publisher, if it is above 0. A publisher raises its number after each
-    // request with an unknown outcome. So a request with a lower number was delayed, and is refused: its messages would
-    // arrive after newer ones. The publisher that was added first comes first, and is forgotten first.
+    // The highest MessageRequest.Number of each publisher, if above 0. A publisher raises its number after each request
+    // with an unknown outcome. So a request with a lower number was delayed. It is refused, because its messages would
+    // arrive after newer ones. Above MaxProcesses publishers, the one that was added first is forgotten.
     private readonly OrderedDictionary<Guid, long> _highestNumberByPublisher = [];
     private long _unconfirmedBytes;
 
@@ -71,8 +74,8 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
     /// <summary>Handles a request of any process. Only the primary accepts it.</summary>
     public async Task<MessageReply> HandleAsync(MessageRequest request)
     {
-        // The id is that of a link, or of a publisher. A link counts as polled from here on, so that it is not closed
-        // as silent while the primary verifies its role.
+        // request.Id is the id of a link or of a publisher; for a publisher, link is null. ActivePolls keeps the link
+        // from being closed as silent while the primary verifies its role.
         Link? link = _links.GetValueOrDefault(request.Id);
         if (link is not null)
         {
@@ -233,9 +236,9 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
             await link.Changed.WaitAsync(PollWait, context.Time, context.Stopping);
         }
 
-        // While the last reply is unconfirmed, only a repetition of the poll that it answered is valid. That poll has
-        // the number before it. A poll with any other number was delayed on its way. It must not take messages, because
-        // its sender no longer waits for the reply.
+        // While the last reply is unconfirmed (Sent is not empty), the only valid poll is a repeated one, which still
+        // has the number of the reply before. Otherwise a valid poll has the number of the last reply. A poll with
+        // another number was delayed, and must not take messages, because its sender no longer waits for a reply.
         long expectedNumber = link.Sent.Count > 0 ? link.LastReplyNumber - 1 : link.LastReplyNumber;
         if (!_links.ContainsKey(request.Id) || request.Number != expectedNumber)
         {
@@ -262,8 +265,8 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         return Done with { Messages = messages };
     }
 
-    // Records that one link is done with these deliveries. The array receivers has one element for each of their
-    // messages, in order: the number of subscribers that got the message in the link's process.
+    // Records that one link is done with these deliveries. For each message of the deliveries, in order, receivers has
+    // the number of subscribers that got the message in the link's process.
     private void Confirm(Delivery[] deliveries, int[] receivers)
     {
         int next = 0;

@@ -7,8 +7,8 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes;
 
 /// <summary>
-/// Passes a user's request to the node that the user has named in it. Without a name, this node handles the request
-/// itself. Thread-safe.
+/// Handles the requests in which a user names a node: passes each request to the named node. Without a name, this node
+/// handles the request itself. Thread-safe.
 /// </summary>
 internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answerTimeout)
 {
@@ -148,8 +148,9 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
         }
     }
 
-    // Runs a call once it has a slot. Calls are limited, because each may carry a value of the largest size on the
-    // connection that also carries replication. A call keeps its slot until it ends, even if the caller has cancelled.
+    // Runs a call once a slot is free. The calls are limited, because they share a connection with replication, and
+    // each may carry a value of the maximum size. A call keeps its slot until the call ends, even if the caller has
+    // cancelled.
     private async Task<T> CallLimitedAsync<T>(Func<Task<T>> call)
     {
         bool hasSlot = await context.OnSchedulerAsync(() => _slots.AcquireAsync().AsTask());

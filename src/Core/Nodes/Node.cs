@@ -29,15 +29,15 @@ namespace Diststore.Core.Nodes;
 public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 {
     /// <summary>
-    /// Limits the concurrent multi-gets (reads of many keys) that call other nodes. Each holds in memory the response
-    /// for its client, and the reply to one such call.
+    /// Limits the concurrent multi-gets (reads of many keys) that call other nodes. Each multi-get keeps two things in
+    /// memory: the response for its client, and the reply of one called node.
     /// </summary>
     internal const int MaxMultiGets = 16;
 
     private const string StoppedMessage = ActiveRequests.StoppedMessage;
 
-    // The parts of the node. Those without the note "thread-safe" belong to the node's scheduler, except for members
-    // that say otherwise.
+    // The parts of the node. Use a part only on the node's scheduler, unless the part or the used member is marked as
+    // thread-safe.
     private readonly NodeContext _context;
     private readonly ActiveRequests _activeRequests; // thread-safe
     private readonly DatagramReceiver _datagrams; // thread-safe
@@ -230,9 +230,9 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public void Start() => _ = RunOnSchedulerAsync(StartLoops);
 
     /// <summary>
-    /// Stops the node gracefully. It sends gateways to other nodes, reports itself as not ready, and hands over its
-    /// role as a master. It then waits a limited time for the requests in progress, and ends its loops. The outcome of
-    /// a request that is still in progress then is unknown.
+    /// Stops the node gracefully. The node sends gateways to other nodes, reports itself as not ready, and hands over
+    /// its role as a master. It then waits a limited time for the requests in progress, and ends its loops. Requests
+    /// that have not ended by that time have an unknown outcome.
     /// </summary>
     public Task StopAsync()
     {
@@ -265,7 +265,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     {
         var whenStopped = new WriteResult(WriteOutcome.Unavailable, Version: default, Name, StoppedMessage);
 
-        // After a cancellation the caller still waits for the result, which says whether the write was done.
+        // ServeAsync gets CancellationToken.None: after a cancellation the caller still waits for the result, which
+        // says whether the write was done.
         return ServeAsync(
             () => _writes.WriteAsync(transaction, cancellationToken),
             whenStopped,
@@ -335,9 +336,9 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     ) => _reads.ReadManyAsync(query, cancellationToken);
 
     /// <summary>
-    /// Reads many keys for a gateway, each as <see cref="GetAsync"/> would. Returns the results of the first keys, as
-    /// many as fit into one message, and at least one. Each has its <see cref="ReadResult.Origin"/>: the history and
-    /// log position of the read, which the gateway needs to keep a copy.
+    /// Reads many keys for a gateway, each as <see cref="GetAsync"/> would. Returns the results in the order of the
+    /// keys, as many as fit into one message, and at least one. Each result has a <see cref="ReadResult.Origin"/> (the
+    /// history and log position of the read), because a gateway cannot keep a copy without it.
     /// </summary>
     public ValueTask<ReadResult[]> GetManyAsync(MultiGetRequest query) => _reads.GetManyForGatewayAsync(query);
 
@@ -352,9 +353,9 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     }
 
     /// <summary>
-    /// Finds replicated keys on this node without any call. Returns one element for each key. The look-up stops when
-    /// the entries reach <paramref name="maxBytes"/>, but not before the first one. The element is
-    /// <see langword="null"/> if the entry is missing, too old, or beyond that limit. Thread-safe; takes no lock.
+    /// Finds replicated keys on this node without any call. Returns one element for each key. The element is
+    /// <see langword="null"/> if this node has no fresh entry, or if the entry no longer fits into
+    /// <paramref name="maxBytes"/>. The first entry always fits. Thread-safe; takes no lock.
     /// </summary>
     public ValueTask<ReadResult?[]> FindManyLocallyAsync(IReadOnlyList<string> keys, long maxBytes) =>
         _reads.FindManyLocallyAsync(keys, maxBytes);
@@ -459,8 +460,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _context.OnSchedulerAsync(() => _roleManager.Replication.ReplicateAsync(request));
 
     /// <summary>
-    /// Handles a batch of the primary, and passes the result to <paramref name="reply"/>, still on the node's
-    /// scheduler. A caller that awaited the result would continue on another thread, which costs time.
+    /// Handles a batch of the primary, and calls <paramref name="reply"/> with the result on the node's scheduler. This
+    /// overload saves the change of threads that awaiting the result would cost.
     /// </summary>
     public Task ReplicateAsync(ReplicateRequest request, Action<ReplicateReply> reply) =>
         _context.OnSchedulerAsync(async () =>
@@ -470,8 +471,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         });
 
     /// <summary>
-    /// Tells the primary whether its epoch still stands. Passes the result to <paramref name="reply"/>, still on the
-    /// node's scheduler, to save a change of threads.
+    /// Checks whether the primary's epoch still stands, and calls <paramref name="reply"/> with the result on the
+    /// node's scheduler. This overload saves the change of threads that awaiting the result would cost.
     /// </summary>
     public Task ConfirmEpochAsync(ConfirmRequest request, Action<MasterReply> reply) =>
         _context.OnSchedulerAsync(async () =>
@@ -601,8 +602,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<BackupStart> StartBackupAsync() =>
         _context.OnSchedulerAsync(async () =>
         {
-            // The backup must have every acknowledged write. A secondary may not know yet that the last batch is
-            // committed, and has then not applied it. A poll of the primary tells it.
+            // The backup must have every acknowledged write. A secondary applies the last batch only when it learns
+            // that the batch is committed. It learns this from a poll of the primary.
             bool isCurrent = await _poller.RefreshAsync();
             if (isCurrent && _roleManager.ReadSource.IsFromStore)
             {
@@ -708,8 +709,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         CancellationToken cancellationToken
     ) => ServeAsync(() => _roleChanges.CallRegistryAsync(call), StoppedRoleResult, cancellationToken);
 
-    // Handles a request that only the primary may answer. On any other node, refuse builds the reply from the newest
-    // view that the node knows, so that the caller can find the primary.
+    // Calls handle if this node is the primary. Otherwise calls refuse with the newest known view, so that the reply
+    // can tell the caller which node is the primary.
     private Task<T> AsPrimaryAsync<T>(Func<PrimaryRole, Task<T>> handle, Func<MasterView?, T> refuse) =>
         _context.OnSchedulerAsync(() =>
         {
@@ -742,11 +743,11 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     private Task<PingReply?> PingMemberAsync(string member) => _statusReporter.PingAsync(member);
 
-    // The store calls this after a failed disk read. The node ends, because it must never report such a key as "not
-    // found".
+    // FailureReportingStore calls this after a failed disk read. The node ends, because it must never report an
+    // unreadable key as "not found".
     private void OnReadFailed(StoreFailedException reason) => _ = RunOnSchedulerAsync(() => EndWithError(reason));
 
-    // The store calls this after a failed disk write.
+    // FailureReportingStore calls this after a failed disk write.
     private void OnWriteFailed(StoreFailedException reason) =>
         _ = RunOnSchedulerAsync(() => ContinueReadOnlyOrEnd(reason));
 
@@ -767,7 +768,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     private void EndUnlessReadOnlyPrimary(Exception reason)
     {
-        // A primary that continues read-only knows that its store cannot write. It only logs further store failures.
+        // The store of a read-only primary has already failed to write, so further store failures are only logged.
         bool isReadOnlyPrimary =
             _roleManager.Primary is { HasStoreFailed: true } && _roleManager.Views.Newest?.Primary == _context.Self;
         if (reason is StoreFailedException && isReadOnlyPrimary)

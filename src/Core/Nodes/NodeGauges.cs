@@ -8,7 +8,7 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes;
 
-/// <summary>Registers the metrics that show the node's current state. Any thread reads them.</summary>
+/// <summary>Registers the metrics that show the node's current state. They may be read on any thread.</summary>
 /// <param name="meter">The node's meter.</param>
 /// <param name="name">The node's name.</param>
 internal sealed class NodeGauges(Meter meter, string name)
@@ -24,7 +24,7 @@ internal sealed class NodeGauges(Meter meter, string name)
     /// Knows whether the node serves reads from its store or its copies, and whether its store is intact.
     /// </param>
     /// <param name="voters">
-    /// Returns the voters that the node knows, and whether each answers. Any thread may call it.
+    /// Returns the voters that the node knows, and whether each answers. Must be thread-safe.
     /// </param>
     public void Observe(
         Node node,
@@ -40,7 +40,8 @@ internal sealed class NodeGauges(Meter meter, string name)
         ObserveSizes(store, quotaBytes, copies);
     }
 
-    // Returns the sequence through which the data that this node serves, its copies or its store, has all changes.
+    // The node serves either its copies or its store. Returns the sequence through which the served data has all
+    // changes.
     private static long FollowedSequence(IStore store, LocalCache copies, RoleManager roleManager)
     {
         if (roleManager.ReadSource.Kind == ReadSourceKind.Copies)
@@ -52,7 +53,7 @@ internal sealed class NodeGauges(Meter meter, string name)
     }
 
     // Returns null if the report lists no voters, which means that this node is not a voter.
-    private static long? CountMissingVoters(VoterReport report)
+    private static long? CountSilentVoters(VoterReport report)
     {
         if (report is not { Voters.Length: > 0 })
         {
@@ -67,7 +68,7 @@ internal sealed class NodeGauges(Meter meter, string name)
         AddGauge(
             "diststore.sequence.pending",
             unit: null,
-            "The last sequence that the log holds, pending ones included.",
+            "The last sequence in the log, even if it is not applied yet.",
             () => store.State.Last.Sequence
         );
         AddGauge("diststore.sequence.applied", unit: null, "The last sequence that is applied.", () =>
@@ -114,14 +115,14 @@ internal sealed class NodeGauges(Meter meter, string name)
         AddGauge(
             "diststore.masters.missing",
             unit: null,
-            "1 where no master in sync is alive, so that nothing can be written; else 0.",
+            "1 if no in-sync master is alive, so that nothing can be written; else 0.",
             () => node.Availability.Refusal == WriteRefusal.MastersMissing ? 1 : 0
         );
         AddGauge(
             "diststore.voters.missing",
             "{voter}",
-            "Voters that do not answer this one. Missing if the node is no voter.",
-            () => CountMissingVoters(voters())
+            "Voters that do not answer this node. Not reported if this node is not a voter.",
+            () => CountSilentVoters(voters())
         );
     }
 
@@ -130,6 +131,8 @@ internal sealed class NodeGauges(Meter meter, string name)
         AddGauge("diststore.store.entries", "{entry}", "Replicated entries that the store holds.", () =>
             store.State.Entries
         );
+
+        // "memories" is an older word for idempotency records. The name stays, because users' dashboards rely on it.
         AddGauge(
             "diststore.idempotency.memories",
             "{request}",
@@ -148,7 +151,7 @@ internal sealed class NodeGauges(Meter meter, string name)
         AddGauge("diststore.store.size", "By", "Live bytes of keys and values that the store holds.", () =>
             store.State.LiveBytes
         );
-        AddGauge("diststore.store.limit", "By", "The quota of the store; missing if there is none.", () =>
+        AddGauge("diststore.store.limit", "By", "The quota of the store. Not reported without a quota.", () =>
             quotaBytes > 0 ? quotaBytes : null
         );
         AddGauge("diststore.copies.entries", "{entry}", "Copies that the node keeps.", () => copies.Count);

@@ -8,20 +8,20 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
 {
     private static readonly TimeSpan MaxCleanupPeriod = TimeSpan.FromMinutes(1);
 
-    // The primary refuses new idempotency records if the store holds too many. Expired records count too until they are
-    // purged, so the purge runs often.
+    // The primary refuses new idempotency records if the store holds too many. An expired record takes up a place until
+    // it is purged, so the purge runs often.
     private static readonly TimeSpan IdempotencyPurgePeriod = TimeSpan.FromSeconds(2);
 
-    // The sequence from which a learner still needs the tombstones; long.MaxValue if no learner needs any.
-    private long FirstSequenceNeededByLearner => roleManager.Primary?.OtherMaster.KeepTombstonesAfter ?? long.MaxValue;
+    // A learner still needs the tombstones after this sequence; long.MaxValue if no learner needs any.
+    private long LearnerNeedsTombstonesAfter => roleManager.Primary?.OtherMaster.KeepTombstonesAfter ?? long.MaxValue;
 
     /// <summary>Removes expired copies and old tombstones until the node stops.</summary>
     public async Task RunAsync()
     {
         while (true)
         {
-            // Runs at least once within the retention time. Otherwise tombstones would stay much longer than a short
-            // one.
+            // With a retention below MaxCleanupPeriod, the cleanup runs more often. Otherwise tombstones would stay
+            // much longer than the retention.
             TimeSpan retention = context.Settings.TombstoneRetention;
             await context.Delay(retention < MaxCleanupPeriod ? retention : MaxCleanupPeriod);
             copies.DropExpired();
@@ -53,9 +53,9 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
     {
         DateTimeOffset orderedBefore = context.Time.GetUtcNow() - context.Settings.TombstoneRetention;
         await RemoveInStepsAsync(() =>
-            context.Store.CollectTombstonesAsync(orderedBefore, FirstSequenceNeededByLearner)
+            context.Store.CollectTombstonesAsync(orderedBefore, LearnerNeedsTombstonesAfter)
         );
-        if (FirstSequenceNeededByLearner != long.MaxValue)
+        if (LearnerNeedsTombstonesAfter != long.MaxValue)
         {
             DateTimeOffset orderedBeforeDespiteLearner = orderedBefore - context.Settings.SyncRetention;
             await RemoveInStepsAsync(() =>
@@ -64,8 +64,8 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
         }
     }
 
-    // Repeats a step until it returns false, which means that nothing is left to remove. Only an in-sync master with a
-    // writable store does so. Other work can run on the scheduler between two steps.
+    // Repeats a step until the step reports that nothing is left to remove. Other work can run on the scheduler between
+    // two steps.
     private async Task RemoveInStepsAsync(Func<ValueTask<bool>> step)
     {
         while (IsInSyncMasterWithWritableStore())

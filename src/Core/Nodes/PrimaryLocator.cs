@@ -3,10 +3,10 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes;
 
-/// <summary>Finds the primary, and reports it to the registry if it fails. Node scheduler only.</summary>
+/// <summary>Finds the primary, and reports a failed primary to the registry. Node scheduler only.</summary>
 internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
 {
-    // One report makes the registry check the primary at once. So this node waits this long before it reports again.
+    // The minimum time between two reports about the same primary. One report already makes the registry check it.
     private static readonly TimeSpan ReportPeriod = TimeSpan.FromMilliseconds(250);
 
     private readonly RelaySelector _relays = new(context, views);
@@ -20,11 +20,11 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
 
     /// <summary>
     /// Returns the newest known view. If the known epoch is below <paramref name="minEpoch"/>, reads the registry's
-    /// view first. If this node knows no view, asks the registry to elect the first masters; returns
-    /// <see langword="null"/> if that fails.
+    /// view first. If this node knows no view, asks the registry to elect the first masters. Returns
+    /// <see langword="null"/> if the election fails.
     /// </summary>
     /// <param name="writer">
-    /// For a write, the name of the node that received it, which a first election prefers. Null for a read.
+    /// The name of the node that received the write; null for a read. A first election prefers this node.
     /// </param>
     /// <param name="minEpoch">An epoch that the caller has already seen; 0 for none.</param>
     public async Task<MasterView?> FindViewAsync(string? writer, long minEpoch = 0)
@@ -51,7 +51,10 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
         return views.Newest;
     }
 
-    /// <summary>Calls the primary until it answers. Returns <see langword="null"/> if it does not in time.</summary>
+    /// <summary>
+    /// Repeats a call to the primary until there is an answer. Returns <see langword="null"/> if there is none within
+    /// <see cref="Timeout"/>.
+    /// </summary>
     /// <param name="call">Calls the primary of the given view.</param>
     /// <param name="writer">For a write, the node that received it. A first election prefers that node.</param>
     /// <param name="minEpoch">If the known view has a lower epoch, the registry's view is read first.</param>
@@ -89,8 +92,8 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
 
     /// <summary>
     /// Reports the primary of <paramref name="view"/> to the registry, and looks for a relay. Does neither if a newer
-    /// view is known, or if the last report is recent. <paramref name="repliedView"/> is the view in the called node's
-    /// refusal, if there was one. This node adopts it.
+    /// view is known, or if the last report is recent. If the called node has refused the call, pass the view of its
+    /// reply as <paramref name="repliedView"/>; this node adopts that view first.
     /// </summary>
     public void OnPrimaryFailed(MasterView view, MasterView? repliedView)
     {
@@ -126,8 +129,8 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
         }
         else
         {
-            // The registry did not answer, so its node may have failed too. The next call makes Orleans start it on
-            // another node. So the next report is due after the shorter RetryPause.
+            // The node that runs the registry may have failed too. Another call makes Orleans start the registry
+            // elsewhere, so the next report is due after RetryPause, which is shorter than ReportPeriod.
             _lastReport = new LastReport(view.Epoch, context.Time.GetTimestamp(), NodeContext.RetryPause);
         }
     }
@@ -147,7 +150,7 @@ internal readonly record struct PrimaryAttempt<T>(T? Answer, bool PrimaryFailed,
     public static PrimaryAttempt<T> Retry => default;
 
     /// <summary>
-    /// The called node did not answer, or is not the primary. The locator reports it, and tries again.
+    /// The called node did not answer, or is not the primary. The locator tells the registry, and tries again.
     /// </summary>
     public static PrimaryAttempt<T> Failed(MasterView? repliedView) =>
         new(Answer: null, PrimaryFailed: true, repliedView);

@@ -9,7 +9,7 @@ namespace Diststore.Core.Nodes;
 /// <summary>Changes roles at an operator's request, and before the node stops. Node scheduler only.</summary>
 internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, TimeSpan answerTimeout)
 {
-    // The time that a stopping node waits for another one to take its role. A learner may have to sync first.
+    // How long a stopping master waits for another node to take over its role. A learner may have to sync first.
     private static readonly TimeSpan HandOverTimeout = TimeSpan.FromSeconds(15);
 
     private volatile bool _isStopping;
@@ -83,7 +83,7 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
     }
 
     /// <summary>
-    /// Tries for a limited time to give this node's role as a master to another node, before this node stops.
+    /// Before this node stops, tries for <see cref="HandOverTimeout"/> to give its role as a master to another node.
     /// </summary>
     public async Task TryLeaveMastersAsync()
     {
@@ -101,10 +101,10 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
         }
     }
 
-    // Repeats until this node is no longer a master (its role is then Copies), or no candidate remains: a node that
-    // could take the role. A stopping node is no candidate. Otherwise, if all nodes stop at once, the role would only
-    // move between them. A node that does not answer may be a candidate, so it is pinged again until StallLimit has
-    // passed since a candidate was last seen.
+    // Repeats until this node is no longer a master (its role is then Copies), or until no candidate remains. A
+    // candidate is a node that could take the role. A stopping node is no candidate: if all nodes stop at once, the
+    // role would otherwise only move between them. A node that does not answer may be a candidate, so the loop waits up
+    // to Settings.StallLimit for such nodes.
     private async Task GiveUpRoleWhileCandidateExistsAsync()
     {
         long candidateSeenAt = context.Time.GetTimestamp();
@@ -142,7 +142,7 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
     private async Task AskRegistryToRemoveSelfAsync(MasterView view)
     {
         MasterView? stored = await context.CallRegistryAsync(registry =>
-            registry.LeaveAsync(view.Epoch, context.Self, _isStopping)
+            registry.LeaveAsync(view.Epoch, context.Self, stops: _isStopping)
         );
         if (stored is not null)
         {

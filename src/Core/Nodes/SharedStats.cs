@@ -17,8 +17,8 @@ public sealed class SharedStats : IClusterStats
     /// <param name="time">The clock.</param>
     public SharedStats(IClusterStats source, TimeProvider time)
     {
-        // The collection runs on the thread pool. Its first caller may be the node's grain, whose scheduler also
-        // handles replication calls and must not be kept busy.
+        // Task.Run moves the collection to the thread pool. Otherwise it could run on the scheduler of NodeGrain, and
+        // delay the replication calls there.
         _stats = new SharedResult<ClusterStats>(() => Task.Run(source.GetStatsAsync), CacheTime, time);
         _hotKeys = new SharedResult<HotKeys>(() => Task.Run(source.GetHotKeysAsync), CacheTime, time);
     }

@@ -1,17 +1,18 @@
 namespace Diststore.Core.Paxos;
 
 /// <summary>
-/// A process that keeps the cluster metadata, or could keep it. Its write count is the number of times that it has
-/// written its state to disk. The voters remember each other's write counts: a voter whose own count is lower than the
-/// remembered one has a restored disk. Calls may be lost, late or out of order. A reply is sent only when all that it
-/// promises is on disk. A call that has a <c>voter</c> id is granted only if the process still has that id.
+/// A voter, or a process that could become one. A voter's write count is the number of times that the voter has written
+/// its state to disk. The voters remember each other's write counts. If a voter's own count is lower than the count
+/// that another voter remembers for it, its disk was restored. Calls may be lost, late or out of order. A voter replies
+/// only when the state that the reply reports is on disk. A call with the parameter <c>voter</c> is granted only if the
+/// called process still has that voter id.
 /// </summary>
 public interface IVoter
 {
     /// <summary>Returns the ids of this process, and the voters that it knows.</summary>
     /// <param name="asking">
-    /// The id of the voter that asks. The reply has the write count that this process remembers for it. Empty if the
-    /// caller does not need that.
+    /// The id of the voter that asks. The reply has the write count that this process remembers for that voter. Pass an
+    /// empty id if that count is not needed.
     /// </param>
     Task<VoterInfo> DescribeAsync(Guid asking);
 
@@ -21,7 +22,7 @@ public interface IVoter
     /// <summary>Asks for the promise to accept nothing below a ballot.</summary>
     Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot);
 
-    /// <summary>Asks to accept a value, unless a higher ballot was promised.</summary>
+    /// <summary>Asks the voter to accept a value. It refuses if it has promised a higher ballot.</summary>
     /// <param name="voter">The voter that is asked.</param>
     /// <param name="ballot">The ballot of the attempt.</param>
     /// <param name="value">The value.</param>
@@ -35,7 +36,7 @@ public interface IVoter
         IReadOnlyDictionary<Guid, long> counts
     );
 
-    /// <summary>Asks the voter to store the write count of each voter after a change.</summary>
+    /// <summary>Asks the voter to store the write counts that all voters have reached after a change.</summary>
     Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts);
 
     /// <summary>Returns the current cluster metadata, for processes that are not voters.</summary>
@@ -54,8 +55,8 @@ public interface IVoter
     Task<SignsOfLife> ReportAliveAsync(SignOfLife? own);
 
     /// <summary>
-    /// Discards the cluster metadata and starts it anew, on an operator's request. The generation counts such starts.
-    /// Does nothing unless <paramref name="generation"/> is higher than the current one.
+    /// Discards the cluster metadata and starts new metadata, on an operator's request. The generation counts such
+    /// starts. Does nothing unless <paramref name="generation"/> is higher than this process' generation.
     /// </summary>
     Task<VoterInfo> StartNewClusterAsync(long generation);
 }
@@ -68,16 +69,24 @@ public interface IVoterTransport
 }
 
 /// <summary>The ids of a process, and the voters that it knows.</summary>
-/// <param name="Id">Its id as a voter.</param>
+/// <param name="Id">The voter id of the process.</param>
 /// <param name="Incarnation">
-/// A random id of the running process. If two addresses answer with the same voter id, this tells whether both lead to
-/// one process, or to two processes with copies of one voter's folder.
+/// A random id of the running process. If two addresses answer with the same voter id, the incarnations tell whether
+/// both addresses lead to one process, or to two processes with copies of one voter's folder.
 /// </param>
-/// <param name="Listed">The addresses of voters that its settings list.</param>
-/// <param name="Known">The newest voters that it knows; <see langword="null"/> if it knows none.</param>
-/// <param name="Syncs">The write count of the asking voter, as far as this process knows.</param>
-/// <param name="Generation">How often an operator has started its cluster metadata anew.</param>
-/// <param name="Register">The id of its cluster metadata; empty if it has not joined a cluster.</param>
+/// <param name="Listed">The addresses of the first voters, from the settings of the process.</param>
+/// <param name="Known">
+/// The newest set of voters that the process knows; <see langword="null"/> if it knows none.
+/// </param>
+/// <param name="Syncs">
+/// The write count of the asking voter (see <see cref="IVoter"/>), as far as the replying process knows. It counts
+/// fsyncs, and has nothing to do with a learner's sync.
+/// </param>
+/// <param name="Generation">How often an operator has started the cluster metadata anew.</param>
+/// <param name="Register">
+/// The id of the cluster metadata (<see cref="MetadataValue.Register"/>); empty if the process has not joined a
+/// cluster.
+/// </param>
 public sealed record VoterInfo(
     Guid Id,
     Guid Incarnation,
@@ -90,16 +99,17 @@ public sealed record VoterInfo(
 
 /// <summary>The reply of a voter.</summary>
 /// <param name="Voter">
-/// The id of the voter that replied. It differs from the id in the request if the process at that address has become
-/// another voter. It is empty while the process may not vote yet.
+/// The id of the voter that replied. The id differs from the requested one if the process at that address has become
+/// another voter. The id is empty while the process may not vote yet.
 /// </param>
-/// <param name="IsGranted">True if it did what was asked.</param>
+/// <param name="IsGranted">True if the voter did what was asked.</param>
 /// <param name="Promised">The highest ballot that it promised.</param>
 /// <param name="Accepted">The ballot of the value that it accepted last.</param>
 /// <param name="Value">
-/// The value that it accepted last; <see langword="null"/> for none, and in replies to Accept.
+/// The value that the voter accepted last; <see langword="null"/> for none. Replies to <see cref="IVoter.AcceptAsync"/>
+/// and <see cref="IVoter.KeepCountsAsync"/> always leave the value out.
 /// </param>
-/// <param name="Syncs">Its write count: how often it has written its state to disk.</param>
+/// <param name="Syncs">The voter's write count: how often it has written (fsynced) its state to disk.</param>
 public sealed record VoterReply(
     Guid Voter,
     bool IsGranted,
@@ -111,12 +121,14 @@ public sealed record VoterReply(
 
 /// <summary>A member's report that it is alive.</summary>
 /// <param name="Member">The member.</param>
-/// <param name="Time">The time at the member.</param>
+/// <param name="Time">The time of the report, by the member's clock.</param>
 /// <param name="StoreId">The id of its store; empty if it has none yet.</param>
 public sealed record SignOfLife(string Member, DateTime Time, Guid StoreId = default);
 
 /// <summary>The reports that a voter has received since it started.</summary>
-/// <param name="Since">When it started, UTC. Members without a report may have reported before.</param>
+/// <param name="Since">
+/// When the voter started, in UTC. A member without a report here may have reported before that start.
+/// </param>
 /// <param name="Latest">The latest report of each member.</param>
 public sealed record SignsOfLife(DateTime Since, SignOfLife[] Latest);
 

@@ -2,24 +2,24 @@ namespace Diststore.Core.Paxos;
 
 /// <summary>
 /// Reads and changes the cluster metadata through the first voter that answers. If each process proposed its own
-/// changes, their ballots would compete. Thread-safe if its transport is.
+/// changes, their ballots would compete. This class is thread-safe if the transport is.
 /// </summary>
 /// <param name="transport">Connects to the voters.</param>
 /// <param name="addresses">Returns the addresses to try, the preferred one first.</param>
 /// <param name="time">The clock.</param>
 public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList<string>> addresses, TimeProvider time)
 {
-    /// <summary>The timeout of a call to one voter. That voter asks the others, usually within milliseconds.</summary>
+    /// <summary>The timeout of a call to one voter. It includes that voter's own calls to the other voters.</summary>
     public static readonly TimeSpan AttemptTimeout = Proposer.Timeout + TimeSpan.FromSeconds(1);
 
-    /// <summary>The time after which no further attempt starts.</summary>
+    /// <summary>The time after which a failed read or change is no longer retried.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(3);
 
     // If a voter has not answered within this time, the client also asks the next one.
     private static readonly TimeSpan HedgeDelay = TimeSpan.FromMilliseconds(300);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
-    private volatile string? _lastAnsweredAddress; // is tried first
+    private volatile string? _lastAnsweredAddress; // the next call tries this address first
 
     /// <summary>Returns the current value.</summary>
     /// <exception cref="MetadataUnavailableException">No voter answers, or no majority.</exception>
@@ -34,7 +34,8 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
         (ChangeReply reply, bool isRepeated) = await CallAsync(voter => voter.ChangeAsync(change));
         if (reply.Outcome == ChangeOutcome.Refused && isRepeated)
         {
-            // The change was sent more than once. Another attempt may have succeeded, and been overwritten since.
+            // The change was sent more than once. One of its other attempts may have succeeded, and a later change may
+            // have overwritten the result.
             return reply with { Outcome = ChangeOutcome.Unknown };
         }
 
@@ -42,8 +43,8 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
     }
 
     /// <summary>
-    /// Returns the latest report of each member that it is alive. Asks a majority of the voters, because a voter that
-    /// has just started knows none.
+    /// Returns each member's latest sign of life. Asks all voters, and waits for a majority if one answers, because a
+    /// voter that has just started knows no signs yet.
     /// </summary>
     /// <exception cref="MetadataUnavailableException">No voter answers.</exception>
     public async Task<SignsOfLife> GetSignsAsync()

@@ -4,7 +4,7 @@ namespace Diststore.Core.Paxos;
 
 /// <summary>
 /// Reads and changes the cluster metadata for all callers, one Paxos round at a time. Changes that arrive during a
-/// round share the next one, so that they do not compete. Runs only on the voter's scheduler.
+/// round share the next round, so that their ballots do not compete. Runs only on the voter's scheduler.
 /// </summary>
 internal sealed class MetadataQueue
 {
@@ -90,8 +90,8 @@ internal sealed class MetadataQueue
 
         public Task<ChangeReply> Reply => _reply.Task;
 
-        // Returns the value with this change, or unchanged if the change is refused. The proposer calls it for each
-        // attempt, and the last call decides the outcome.
+        // Returns the value with this change, or unchanged if the change is refused. The proposer calls this method for
+        // each attempt, and the last call decides the outcome.
         public MetadataValue Apply(MetadataValue value)
         {
             if (change is null)
@@ -102,7 +102,8 @@ internal sealed class MetadataQueue
             MetadataValue? next = change.Apply(value);
             if (next is null)
             {
-                // If an earlier attempt proposed this change, it may have been chosen and overwritten since.
+                // If an earlier attempt proposed this change, a majority may have accepted the change, and a later
+                // change may have overwritten it.
                 _outcome = _wasProposed ? ChangeOutcome.Unknown : ChangeOutcome.Refused;
                 return value;
             }

@@ -18,7 +18,8 @@ public enum DocumentKind
 public sealed record MetadataDocument(Guid Tag, byte[] Content)
 {
     /// <summary>
-    /// The maximum size of the content, in bytes. Two documents fit into a call and into a voter's file.
+    /// The maximum size of the content, in bytes. With this limit, both documents together fit into a call and into a
+    /// voter's file.
     /// </summary>
     public const int MaxBytes = 1 << 20;
 
@@ -28,9 +29,10 @@ public sealed record MetadataDocument(Guid Tag, byte[] Content)
 
 /// <summary>The one value that the voters keep.</summary>
 /// <param name="Register">
-/// The id of the cluster metadata, drawn at random with its first value. Paxos calls such a value a register.
+/// The id of the cluster metadata. It is drawn at random when the metadata is created. The name is from CASPaxos, which
+/// calls the variable that the voters keep a register.
 /// </param>
-/// <param name="Voters">The voters that keep it.</param>
+/// <param name="Voters">The voters that keep the cluster metadata.</param>
 /// <param name="Membership">Orleans' membership table.</param>
 /// <param name="View">The masters' view.</param>
 public sealed record MetadataValue(Guid Register, VoterSet Voters, MetadataDocument Membership, MetadataDocument View)
@@ -44,7 +46,8 @@ public sealed record MetadataValue(Guid Register, VoterSet Voters, MetadataDocum
 }
 
 /// <summary>
-/// A change of the cluster metadata. It can safely be repeated, because it recognizes a value that already has it.
+/// A change of the cluster metadata. Repeating a change is safe: <see cref="Apply"/> does nothing to a value in which
+/// the change was already made.
 /// </summary>
 /// <param name="Tag">A random id that the caller draws for this change.</param>
 [JsonDerivedType(typeof(DocumentChange), "document")]
@@ -52,8 +55,9 @@ public sealed record MetadataValue(Guid Register, VoterSet Voters, MetadataDocum
 public abstract record MetadataChange(Guid Tag)
 {
     /// <summary>
-    /// Returns the value with this change, or the same value if it has the change already. Returns null if the change
-    /// is refused, for example because the value is not the expected one.
+    /// Makes this change in <paramref name="value"/>, and returns the result. If the change was already made, returns
+    /// <paramref name="value"/> itself. Returns null if the change is refused, for example because the value is not the
+    /// expected one.
     /// </summary>
     internal abstract MetadataValue? Apply(MetadataValue value);
 }
@@ -102,7 +106,8 @@ public sealed record VotersChange(Guid Tag, long Expected, VoterId[] Members) : 
             return null;
         }
 
-        // The first step of the change: the new and the former voters must agree together, see VoterSet.
+        // The change begins with a joint set, which needs a majority of the new voters and a majority of the former
+        // voters. Proposer.ChangeInProgress takes the further steps.
         var joint = new VoterSet(Expected + 1, Members, Leaving: value.Voters.Members);
         return value with { Voters = joint };
     }

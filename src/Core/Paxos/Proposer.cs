@@ -5,7 +5,8 @@ namespace Diststore.Core.Paxos;
 
 /// <summary>
 /// Reads and changes the cluster metadata by asking a majority of its voters, as the proposer of CASPaxos. A value is
-/// chosen once a majority has accepted it. One change at a time. Runs only on the voter's scheduler.
+/// chosen once a majority has accepted it. Callers must not run two changes at once. Runs only on the voter's
+/// scheduler.
 /// </summary>
 /// <param name="context">The voter's services.</param>
 /// <param name="ownVoter">The voter of this process.</param>
@@ -25,7 +26,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     // The new addresses of voters that no longer answer at their stored ones. See FindNewAddresses.
     private volatile IReadOnlyDictionary<VoterId, string> _newAddresses = new Dictionary<VoterId, string>();
 
-    // These three hold the result of the last DescribeAllAsync.
+    // The next three fields hold the result of the last DescribeAllAsync.
     private Dictionary<string, VoterInfo> _infoByAddress = []; // the processes that answered, by address
     private string[] _foreignAddresses = []; // the addresses at which another cluster answered
     private Guid _metadataId; // see FindMetadataId
@@ -33,7 +34,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     private long _highestBallotNumber;
 
     /// <summary>
-    /// A random id of this process. It is a part of each ballot. So ballots stay unique although a restarted process
+    /// A random id of this process. Each ballot includes this id. So ballots stay unique, although a restarted process
     /// may use a ballot number again.
     /// </summary>
     public Guid Incarnation { get; } = RandomIds.Create(context.Random);
@@ -43,7 +44,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
 
     /// <summary>
     /// Reads the current value without a Paxos round. Returns null if no majority agrees on a value, or if the voters
-    /// have changed or are changing. The caller then needs a round.
+    /// have changed or are changing. The caller must then run a Paxos round with <see cref="ChangeAsync"/>.
     /// </summary>
     public async Task<MetadataValue?> TryReadAsync()
     {
@@ -69,8 +70,8 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
 
     /// <summary>Changes the value and returns the chosen one.</summary>
     /// <param name="edit">
-    /// Returns the next value, or the same one. It is called again if an attempt fails, and may then get a value that
-    /// has its change already.
+    /// Returns the changed value, or its argument if nothing is to change. After a failed attempt the function is
+    /// called again, and its argument may then include the change already.
     /// </param>
     /// <exception cref="MetadataUnavailableException">No majority answers in time. The outcome is unknown.</exception>
     public async Task<MetadataValue> ChangeAsync(Func<MetadataValue, MetadataValue> edit)
@@ -109,10 +110,10 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
         }
     }
 
-    // Returns the value with which the metadata begins. Its empty view gets the metadata's id as the tag for
-    // compare-and-swap. With a constant tag, this could happen: an election reads the empty view and is delayed. The
-    // metadata is lost, and an operator starts it anew. The old election then stores its view, although the nodes have
-    // another view by then.
+    // Returns the first value of new cluster metadata. The empty view document gets the metadata's id as its
+    // compare-and-swap tag. A constant tag would allow this: an election reads the empty view document, and is delayed.
+    // Meanwhile another election stores a view, the metadata is lost, and an operator starts new metadata. The delayed
+    // election then finds the tag that it has read, and stores its own view, although the nodes use the other view.
     private MetadataValue FirstValue(VoterSet voters)
     {
         Guid id = _metadataId != Guid.Empty ? _metadataId : RandomIds.Create(context.Random);
@@ -132,8 +133,9 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
             return false;
         }
 
-        // If the newest value names other voters, the next round must ask those. The exception is the value that
-        // completes a change of the voters: the members and the leaving voters must still accept it together.
+        // If the newest value names other voters than the asked ones, the next round must ask the voters that it names.
+        // There is one exception, asked.Completed: the value that ends a change of the voters names only the new
+        // members, but the leaving voters must accept that value too.
         MetadataValue? newest = promises.MaxBy(static reply => reply.Accepted)!.Value;
         if (newest is not null && newest.Voters != asked && newest.Voters != asked.Completed)
         {
@@ -160,15 +162,15 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
             _ = SendCountsAsync(asked, next.Voters, allCallsEnded.Task);
         }
 
-        // If this process cannot write, the others still have the value.
+        // A failure to write this process' own state is ignored, because a majority has stored the value.
         await CallOrNullAsync(() => ownVoter.RememberAsync(ballot, next));
         change.OnChosen(next);
         return true;
     }
 
     // Sends the voters each other's write counts (how often each has written its state to disk) after a change. With
-    // them, they can detect a voter whose disk is restored to a state before this change. The change does not wait for
-    // this.
+    // these counts, Voter.TryStartVotingOnceAsync detects a disk that was restored to a state before this change. The
+    // change does not wait for this method.
     private async Task SendCountsAsync(VoterSet asked, VoterSet next, Task allCallsEnded)
     {
         await allCallsEnded;
@@ -186,17 +188,17 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
         }
         else if (!hasAnswered && !wasSilent)
         {
-            // An earlier voter at the same address has been replaced by this one, so it leaves the list.
+            // Drops any other voter with the same address from the list, because this voter has replaced it.
             _silentVoters = [.. _silentVoters.Where(other => other.Address != voter.Address), voter];
         }
     }
 
     /// <summary>
-    /// Asks the processes at the addresses in the settings, and the known voters, for their ids. Then asks any further
-    /// voters that the replies name. The result begins with the addresses in the settings, in their order. It has null
-    /// for each process that does not answer, belongs to another cluster, or has an older generation of the metadata. A
-    /// generation begins when an operator starts the metadata anew. If another process has a newer generation, this
-    /// process discards its metadata and joins that generation.
+    /// Calls <see cref="IVoter.DescribeAsync"/> at the addresses in the settings and at the known voters, and then at
+    /// any further voters that the replies name. The result begins with the replies from the addresses in the settings,
+    /// in that order. A reply is null if the called process does not answer, belongs to another cluster, or has an
+    /// older generation of the metadata. A generation begins when an operator starts the metadata anew. If a reply has
+    /// a newer generation than this process, this process discards its own metadata and joins the newer generation.
     /// </summary>
     public async Task<VoterInfo?[]> DescribeAllAsync(Guid asking)
     {
@@ -243,8 +245,8 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     }
 
     /// <summary>
-    /// Returns whether an address leads to this process: it is the address at which it listens, or this process
-    /// answered there in the last <see cref="DescribeAllAsync"/>.
+    /// Returns whether an address leads to this process: this process listens at the address, or answered there in the
+    /// last <see cref="DescribeAllAsync"/>.
     /// </summary>
     public bool LeadsHere(string address) =>
         address == context.Address || _infoByAddress.GetValueOrDefault(address)?.Incarnation == Incarnation;
@@ -253,7 +255,10 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     /// Returns the address under which the cluster metadata should name this process. Prefers an address that the
     /// settings list.
     /// </summary>
-    /// <param name="slot">The member of the voter set that this process is or replaces, if any.</param>
+    /// <param name="slot">
+    /// This process' place in the voter set: its own entry, or the entry of the former voter that it replaces. Null if
+    /// it has no place.
+    /// </param>
     public string FindAddress(VoterId? slot)
     {
         if (context.Listed.FirstOrDefault(LeadsHere) is { } listed)
@@ -266,8 +271,8 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
             return context.Address;
         }
 
-        // If the member's address is a host name from the settings, it is kept even if it does not lead here. DNS may
-        // not resolve it to this process yet.
+        // If the slot's address is a host name from the settings, that name is kept even if it does not lead here,
+        // because DNS may not resolve the name to this process yet.
         bool isListedHostName = context.Listed.Contains(slot.Address) && !IPEndPoint.TryParse(slot.Address, out _);
         return LeadsHere(slot.Address) || isListedHostName ? slot.Address : context.Address;
     }
@@ -369,7 +374,8 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     private bool IsForeign(VoterInfo? info) =>
         info is not null && info.Register != Guid.Empty && info.Register != _metadataId;
 
-    // Returns the id of this process's metadata. Without one, returns the id that the others agree on, or empty.
+    // Returns the id of this process' metadata. If this process has no metadata yet, returns the id that the other
+    // processes agree on. Returns an empty id if they disagree, or have no metadata either.
     private Guid FindMetadataId(VoterInfo?[] found)
     {
         if (ownVoter.MetadataId != Guid.Empty)
@@ -442,9 +448,9 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
         return new VoterSet(Number: 1, members, Leaving: []);
     }
 
-    // Returns the voters' new addresses if no majority answers at the stored ones, for instance because all machines
-    // have moved. Every voter must then answer at an address from the settings; if one does not, the result is empty.
-    // Otherwise copies of some voters' folders could form a second majority beside the original voters.
+    // Returns the voters' new addresses if no majority answers at the stored addresses, for instance because all
+    // machines have moved. The result is empty unless every voter answers at an address from the settings. If a
+    // majority were enough, copies of some voters' folders could form a second majority beside the original voters.
     private Dictionary<VoterId, string> FindNewAddresses(VoterSet voters)
     {
         VoterId[] all = [.. voters.All];
@@ -471,8 +477,8 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
         bool IsAt(string address, VoterId voter) => _infoByAddress.GetValueOrDefault(address)?.Id == voter.Id;
     }
 
-    // Calls all voters, and returns the granted replies once they are a majority or all calls have ended. The other
-    // calls continue in the background. The last one completes allCallsEnded.
+    // Calls all voters, and returns the granted replies once they are a majority or all calls have ended. Calls that
+    // have not ended by then continue in the background. The last call to end completes allCallsEnded.
     private async Task<VoterReply[]> AskAsync(
         VoterSet voters,
         Func<IVoter, Guid, Task<VoterReply>> call,
@@ -565,8 +571,8 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
         /// <summary>Returns the value to propose, given the newest accepted one.</summary>
         public MetadataValue Next(MetadataValue value)
         {
-            // Completed is set while the voters are changing. The round is then step 1 or 2 above, and the caller's
-            // edit is not applied in it.
+            // VoterSet.Completed is not null while the voters are changing. This round is then step 1 or 2 in the
+            // comment of this class, and does not apply the caller's edit.
             if (VotersToAsk!.Completed is { } completed)
             {
                 bool isJointValueChosen = _lastChosenBy == VotersToAsk;
@@ -580,7 +586,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
         public void OnChosen(MetadataValue value)
         {
             // Only a round outside a change of the voters has applied the caller's edit. If that edit names other
-            // voters, the three steps above must follow.
+            // voters, the three steps in the comment of this class must follow.
             if (VotersToAsk!.Completed is null)
             {
                 Chosen ??= value;

@@ -7,7 +7,7 @@ namespace Diststore.Core.Paxos;
 /// <summary>The settings and services of a voter.</summary>
 /// <param name="Address">The address at which this process listens. Host names may lead to it too.</param>
 /// <param name="Listed">
-/// The addresses that the settings list for the first voters. They are the same at all processes.
+/// The addresses of the cluster's first voters, from the settings. All processes have the same list.
 /// </param>
 /// <param name="Transport">Connects to the others.</param>
 /// <param name="Storage">Keeps the state.</param>
@@ -25,14 +25,14 @@ public sealed record VoterContext(
 );
 
 /// <summary>
-/// One of the processes that keep the cluster metadata. Any majority of them can read and change it. The algorithm is
-/// CASPaxos (D. Rystsov, 2018, arXiv:1802.07000); a voter is its acceptor. Not thread-safe: all calls must run on one
-/// scheduler.
+/// One of the processes that keep the cluster metadata. Any majority of these processes can read and change the
+/// metadata. The algorithm is CASPaxos (D. Rystsov, 2018, arXiv:1802.07000); a voter is its acceptor. Not thread-safe:
+/// all calls must run on one scheduler.
 /// </summary>
 public sealed partial class Voter : IVoter
 {
     /// <summary>
-    /// The maximum number of cluster members whose reports that they are alive are kept. The oldest report is dropped
+    /// The maximum number of cluster members for which a <see cref="SignOfLife"/> is kept. The oldest sign is dropped
     /// first.
     /// </summary>
     public const int MaxMembers = 1000;
@@ -47,7 +47,8 @@ public sealed partial class Voter : IVoter
     private readonly DateTime _startedAt;
 
     // The write count of each voter, as far as this process knows: how often that voter has written its state to disk
-    // (VoterState.Syncs). A voter whose own count is lower than the others remember has a restored disk.
+    // (VoterState.Syncs). If a voter's own count is lower than the count that another voter remembers for it, its disk
+    // was restored.
     private readonly Dictionary<Guid, long> _writeCounts;
     private readonly RetryLog _saveFailures = new();
     private VoterState _state;
@@ -101,7 +102,8 @@ public sealed partial class Voter : IVoter
     }
 
     /// <summary>
-    /// The addresses of the voters, that of this process first. If none are known, those in the settings. Thread-safe.
+    /// The addresses of the voters, beginning with this process' own address. If no voters are known, these are the
+    /// addresses in the settings. Thread-safe.
     /// </summary>
     public IReadOnlyList<string> Addresses
     {
@@ -126,8 +128,8 @@ public sealed partial class Voter : IVoter
     private Guid Id => _state.Id;
 
     /// <summary>
-    /// The newer of <see cref="Known"/> and the voters in the value that this voter accepted last. A majority may never
-    /// have accepted that value.
+    /// The newer of two sets of voters: <see cref="Known"/>, and the set in the value that this voter accepted last. It
+    /// is possible that no majority has accepted that value.
     /// </summary>
     internal KnownVoters? NewestKnown
     {
@@ -144,9 +146,9 @@ public sealed partial class Voter : IVoter
     }
 
     /// <summary>
-    /// Starts to vote, and updates the slot of this process: the member of the voter set that it is or replaces. If its
-    /// disk was lost or restored, it replaces the former voter at its address. If it has moved, it stores its new
-    /// address.
+    /// Starts to vote, and updates this process' slot: its place in the voter set. If the disk of this process was lost
+    /// or restored, the process takes the slot of the former voter at the same address. If the process has moved, the
+    /// slot gets the new address.
     /// </summary>
     /// <returns>False if the slot needs an update that did not succeed. The caller should try again.</returns>
     /// <exception cref="MetadataUnavailableException">No majority answers. The message says what to do.</exception>
@@ -168,7 +170,8 @@ public sealed partial class Voter : IVoter
         VoterId? slot = voters.Members.FirstOrDefault(voter => voter.Id == Id);
         if (slot is not null && slot.Address != _context.Address)
         {
-            // If another process answers there with the same id, this process has a copy of its folder.
+            // If another process answers at the slot's address with the same voter id, this process runs on a copy of
+            // that process' folder.
             VoterInfo? other = await _proposer.DescribeAsync(slot.Address, Guid.Empty);
             if (other is not null && other.Id == Id && other.Incarnation != _proposer.Incarnation)
             {
@@ -201,7 +204,8 @@ public sealed partial class Voter : IVoter
     /// <inheritdoc/>
     public async Task<VoterInfo> DescribeAsync(Guid asking)
     {
-        // The id may become a part of the first value, so it has to be on disk.
+        // The caller may put this voter's id into the first voter set (Proposer.FindVotersAsync), so the id has to be
+        // on disk.
         await SaveAsync();
         if (Known?.Voters.Members.FirstOrDefault(voter => voter.Id == asking) is { } askingVoter)
         {
@@ -305,7 +309,8 @@ public sealed partial class Voter : IVoter
     }
 
     /// <summary>
-    /// Remembers the voters of a value that a majority has accepted, so that this process finds them after a restart.
+    /// Remembers the voters of a value that a majority has accepted, so that this process finds these voters after a
+    /// restart.
     /// </summary>
     internal async Task<VoterState> RememberAsync(Ballot ballot, MetadataValue chosen)
     {
@@ -330,8 +335,9 @@ public sealed partial class Voter : IVoter
 
     private string CurrentAddressOf(VoterId voter) => voter.Id == Id ? _context.Address : _proposer.AddressOf(voter);
 
-    // Merges a proposer's write counts into the state. The proposer knows the newest voters, so a voter has left if
-    // neither the proposer nor the accepted value names it.
+    // Merges a proposer's write counts into the state. Drops the count of each voter that has left. The proposer knows
+    // the newest voters, so a voter has left if it is neither in `counts` nor in the value that this voter accepted
+    // last.
     private void MergeWriteCounts(IReadOnlyDictionary<Guid, long> counts)
     {
         foreach ((Guid voter, long writeCount) in counts)
@@ -352,8 +358,9 @@ public sealed partial class Voter : IVoter
         }
     }
 
-    // First checks that a majority of the new voters can vote. A restored voter reports its former id until it detects
-    // the restore. If the new majority depended on that id, the cluster metadata would be lost.
+    // First checks that a majority of the new voters can vote. A voter with a restored disk reports its former id until
+    // it detects the restore, and then takes a new id. If a majority of the new voters needed the former id, no
+    // majority could ever answer, and the cluster metadata would be lost.
     private async Task<ChangeReply> ChangeVotersAsync(VotersChange change)
     {
         var next = new VoterSet(change.Expected + 1, change.Members, Leaving: []);
@@ -383,9 +390,9 @@ public sealed partial class Voter : IVoter
 
     private Task<bool> TryStartVotingAsync() => _mayVote ? Task.FromResult(true) : _attemptsToStartVoting.NextAsync();
 
-    // After a start, a voter votes only once a majority, itself included, has answered it. If one of them knows a
-    // higher write count of this voter, this voter's disk was restored and has lost promises. This process then becomes
-    // a new voter.
+    // After a start, this voter votes only once a majority of the voters has answered it. This voter counts toward that
+    // majority. If any reply has a higher write count for this voter than its own state has, its disk was restored and
+    // has lost promises. This process then becomes a new voter.
     private async Task<bool> TryStartVotingOnceAsync()
     {
         if (_mayVote)
@@ -418,10 +425,10 @@ public sealed partial class Voter : IVoter
         return _mayVote;
     }
 
-    // Write counts cannot reveal the restore of a voter that has left, because the others drop its count. But if it
-    // was the only voter, it must have accepted the first step of the next change of the voters. Each step raises
-    // VoterSet.Number by one. So if the newest number is more than one above the number that it remembers, its disk was
-    // restored.
+    // Detects a restored disk in a case that write counts miss: the others drop the count of a voter that has left the
+    // set. If this voter was the only member of the remembered set, no change of the voters could begin without it, so
+    // it has accepted the next set too. Each step of a change raises VoterSet.Number by one. So if the newest set is
+    // more than one step ahead of the remembered set, this voter has forgotten a set that it accepted.
     private bool HasForgottenChange(VoterSet? remembered, VoterSet? newest)
     {
         if (remembered is null)
@@ -434,8 +441,9 @@ public sealed partial class Voter : IVoter
     }
 
     // Returns true if enough voters have answered to rule out an undetected restore. A majority of the newest set
-    // always suffices. The voters that this process remembers may have been replaced, and then know nothing of its
-    // later promises. So a majority of those suffices only while they are the leaving voters of the newest set.
+    // always suffices. The members of the remembered set may have been replaced since, and then know nothing of this
+    // voter's later promises. So a majority of the remembered set suffices only while its members are the leaving
+    // voters of the newest set.
     private static bool HasEnoughAnswers(HashSet<Guid> answered, VoterSet remembered, VoterSet newest)
     {
         if (newest.HasMajority(answered))
@@ -463,8 +471,8 @@ public sealed partial class Voter : IVoter
 
     private Task SaveAsync()
     {
-        // A voter with a state on disk writes only once it may vote. Otherwise a restored voter could catch up with the
-        // write count that the others know, and its restore would stay undetected.
+        // A voter that already has a state on disk does not write again until it may vote. Otherwise a restored voter
+        // could catch up with the write count that the others know, and its restore would stay undetected.
         bool mayWrite = _mayVote || _savedState is null;
         bool hasChanged = !ReferenceEquals(_state, _savedState);
         return hasChanged && mayWrite ? _saves.NextAsync() : Task.CompletedTask;
@@ -496,8 +504,8 @@ public sealed partial class Voter : IVoter
         return true;
     }
 
-    // The write count continues, so that the storage can tell which state on disk is the newer one. The new voter has
-    // promised nothing, so it may vote at once.
+    // The new voter keeps the former voter's write count, because the storage (VoterFolder) takes the state with the
+    // higher count as the newer one. The new voter has promised nothing, so it may vote at once.
     private void BecomeNewVoter(KnownVoters? known, long generation)
     {
         _state = new VoterState(

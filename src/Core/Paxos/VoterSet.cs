@@ -2,8 +2,8 @@ using System.Text.Json.Serialization;
 
 namespace Diststore.Core.Paxos;
 
-/// <summary>A voter. One that lost its disk has a new id and is another voter.</summary>
-/// <param name="Address">The address at which others reach it, as the settings name it.</param>
+/// <summary>Identifies a voter. A process that lost its disk gets a new id, and so is another voter.</summary>
+/// <param name="Address">The address at which others reach the voter, as the settings name that address.</param>
 /// <param name="Id">A random id that was created with its state on disk.</param>
 public sealed record VoterId(string Address, Guid Id)
 {
@@ -12,10 +12,12 @@ public sealed record VoterId(string Address, Guid Id)
 }
 
 /// <summary>
-/// The voters that keep the cluster metadata. While they change, a majority of the new ones and a majority of the
-/// leaving ones are needed, as with joint consensus in Raft.
+/// The voters that keep the cluster metadata. While the set changes, each decision needs a majority of the members and
+/// a majority of the leaving voters, as with joint consensus in Raft.
 /// </summary>
-/// <param name="Number">Counts the changes of the voters.</param>
+/// <param name="Number">
+/// Numbers the sets. It rises by one when a change of the voters begins, and again when the change is complete.
+/// </param>
 /// <param name="Members">The voters.</param>
 /// <param name="Leaving">
 /// All members of the former set, including those that stay, until the change is complete; empty otherwise.

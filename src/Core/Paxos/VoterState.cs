@@ -6,19 +6,23 @@ namespace Diststore.Core.Paxos;
 public sealed record KnownVoters(Ballot Ballot, VoterSet Voters);
 
 /// <summary>The state that a voter keeps on disk.</summary>
-/// <param name="Id">Its id.</param>
+/// <param name="Id">The voter's id.</param>
 /// <param name="Syncs">
-/// Its write count: how often this state was written. If another voter knows a higher count, the disk was restored.
+/// The voter's write count: how often this state was written (fsynced). If another voter remembers a higher count for
+/// this voter, this voter's disk was restored.
 /// </param>
 /// <param name="Promised">The highest ballot that it promised.</param>
 /// <param name="Accepted">The ballot of the value that it accepted last.</param>
 /// <param name="Value">The value that it accepted last.</param>
-/// <param name="Known">The newest voters that the process has seen. They stay if it becomes a new voter.</param>
+/// <param name="Known">
+/// The newest voters that the process has seen. This field is kept if the process becomes a new voter.
+/// </param>
 /// <param name="Generation">
 /// How often an operator has started new cluster metadata, because the former voters were lost.
 /// </param>
 /// <param name="Register">
-/// The id of the cluster metadata. It stays if the voters change, so that the process can recognize another cluster.
+/// The id of the cluster metadata (<see cref="MetadataValue.Register"/>). The id is kept if the voters change, so that
+/// the process can recognize another cluster.
 /// </param>
 /// <param name="Counts">
 /// The highest write count that the process has seen of each voter.
@@ -38,6 +42,6 @@ public sealed record VoterState(
 /// <summary>Keeps the state of a voter.</summary>
 public interface IVoterStorage
 {
-    /// <summary>Replaces the state. When the task has completed, it is on disk.</summary>
+    /// <summary>Replaces the state. When the task has completed, the state is on disk.</summary>
     Task SaveAsync(VoterState state);
 }

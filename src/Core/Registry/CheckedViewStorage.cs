@@ -5,9 +5,9 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Registry;
 
 /// <summary>
-/// The view's storage, with a check that detects if it can be read but refuses writes. To test a write,
+/// The view's storage, with a check for the case that the storage can be read but refuses writes. To test a write,
 /// <see cref="CheckAsync"/> stores the current view again, at most once per <see cref="CheckPeriod"/>. The check reuses
-/// the registry's recent reads, because each node asks for a check every second. Each write also stores the committed
+/// the registry's recent reads, because each node asks for a check every second. A write also stores the committed
 /// position, so the stored content can change although the view stays the same. Registry scheduler only.
 /// </summary>
 internal sealed class CheckedViewStorage
@@ -55,12 +55,12 @@ internal sealed class CheckedViewStorage
     }
 
     /// <summary>
-    /// Replaces the view that was <paramref name="read"/>. Returns false if it has changed since. After an exception
-    /// the outcome is unknown.
+    /// Stores <paramref name="next"/> in place of the view in <paramref name="read"/>. Returns false if the stored view
+    /// has changed since that read. After an exception the outcome is unknown.
     /// </summary>
     public async Task<bool> TryReplaceAsync(StoredView read, MasterView next)
     {
-        _lastRead = null; // the next check reads what is stored then
+        _lastRead = null; // the next check must not reuse a read from before this write
         CommittedLog? committed = NewestCommitted(read, next);
         if (await WriteAsync(read, next, committed))
         {
@@ -72,16 +72,17 @@ internal sealed class CheckedViewStorage
             return false;
         }
 
-        // The compare-and-swap failed because the storage was written meanwhile. If it still has the same view, that
-        // write was only a check. The decision for the next view then still holds, and is written again below.
+        // The compare-and-swap failed because the storage was written meanwhile. If the storage still has the same
+        // view, that write came from CheckOnceAsync. Then `next` is still the right successor, and the write is
+        // repeated below.
         StoredView current = await ReadAsync();
         if (current.View != read.View)
         {
             return false;
         }
 
-        // Another registry may have stored a newer committed position, which the log of the chosen primary may not
-        // reach. The caller must then decide again.
+        // Another registry may have stored a newer committed position, and the log of next.Primary may not reach that
+        // position. The caller must then decide again.
         bool replacesPrimary = next.Primary != read.View.Primary;
         if (replacesPrimary && CommittedLog.Newest(next.History, committed, current.Committed) != committed)
         {
@@ -93,7 +94,7 @@ internal sealed class CheckedViewStorage
 
     /// <summary>
     /// Returns the view that was stored at some time within the last <see cref="CheckPeriod"/>, and whether the storage
-    /// accepts writes. Throws if it cannot be read.
+    /// accepts writes. Throws if the storage cannot be read.
     /// </summary>
     public Task<StorageReport> CheckAsync() => _checks.NextAsync();
 
@@ -140,7 +141,7 @@ internal sealed class CheckedViewStorage
         return _time.GetElapsedTime(last.SentAt) < CheckPeriod ? last.Stored : null;
     }
 
-    // Also true if there is no start time, which means that the event has never happened.
+    // True if `period` has passed since the timestamp `since`, or if there is no such timestamp.
     private bool HasPassed(TimeSpan period, long? since) => since is not { } at || _time.GetElapsedTime(at) >= period;
 
     private CommittedLog? NewestCommitted(StoredView stored, MasterView view) =>

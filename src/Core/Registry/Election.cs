@@ -10,10 +10,12 @@ internal static class Election
     /// <summary>
     /// Creates the first view of a cluster. Returns <see langword="null"/> if several stores hold replicated entries:
     /// their logs cannot be compared, so an operator has to force an election. Also returns <see langword="null"/> if
-    /// no node is eligible, or if the node with the entries is not.
+    /// no node is eligible, or if the only node with replicated entries is not eligible.
     /// </summary>
     /// <param name="nodes">The replies of the live nodes.</param>
-    /// <param name="writer">The node that is about to write a key, if any. It is ranked as if it held that key.</param>
+    /// <param name="writer">
+    /// The name of the node that is about to write a key, if any. That node is ranked as if it had one more key.
+    /// </param>
     /// <param name="history">The random id of the new history.</param>
     /// <param name="cluster">The cluster's identity.</param>
     public static MasterView? CreateFirstView(
@@ -28,9 +30,9 @@ internal static class Election
             return null;
         }
 
-        // The node with replicated entries is ranked even if it is not eligible. It then comes first and prevents the
-        // election, because any other primary would lose its entries. False sorts before true, so right clocks come
-        // first.
+        // The node with replicated entries is ranked even if it is not eligible. Such a node comes first and prevents
+        // the election, because with any other primary those entries would be lost. Nodes with a wrong clock come after
+        // the others, because false sorts before true.
         PingReply[] ranked =
         [
             .. nodes
@@ -52,12 +54,13 @@ internal static class Election
     }
 
     /// <summary>
-    /// Returns the member of the in-sync set with the longest log, even if it is no longer eligible: it may have the
-    /// only copy of a write.
+    /// Returns the member of the in-sync set with the longest log, even if that member is no longer eligible, because
+    /// it may have the only copy of a write.
     /// </summary>
     /// <param name="members">The replies of the members.</param>
     /// <param name="all">
-    /// The replies of all nodes. If logs are equal, a member whose clock agrees with these nodes is preferred.
+    /// The replies of all nodes. If logs are equal, a member whose clock agrees with the clocks of these nodes is
+    /// preferred.
     /// </param>
     public static PingReply LongestLog(IEnumerable<PingReply> members, IEnumerable<PingReply> all) =>
         members

@@ -10,8 +10,7 @@ namespace Diststore.Core.Registry;
 /// acknowledged writes:
 /// <list type="number">
 /// <item>Only a member of the in-sync set becomes the primary.</item>
-/// <item>Its log must reach the committed position: a disk may have lost writes, or may be restored from an older
-/// state.</item>
+/// <item>The new primary's log must reach the committed position, because a disk may have lost writes.</item>
 /// <item>A member is removed from the in-sync set only after a remaining member has replied to the latest ping.</item>
 /// </list>
 /// </summary>
@@ -42,8 +41,8 @@ internal static class FailoverPolicy
             return new FailoverDecision(conflict, detector);
         }
 
-        // A master counts as alive even if it has missed a ping or two. But by rule 3, the view changes only if the
-        // master that stays has replied to the latest ping. That is why each of the two cases below also looks for its
+        // A master counts as alive even if it has missed a ping or two. But a member may be removed from the in-sync
+        // set only if the master that stays has replied to the latest ping. So both cases below also check for that
         // reply.
         if (detector.IsAlive(view.Primary))
         {
@@ -106,7 +105,7 @@ internal static class FailoverPolicy
         return CanReserve(view, reservation, detector, settings) ? reservation : null;
     }
 
-    /// <summary>Returns whether that store belongs to a master of the view or to its restart reservation.</summary>
+    /// <summary>Returns whether a master or the restart reservation of the view has that store id.</summary>
     public static bool IsMaster(MasterView view, Guid store) =>
         view.Primary.StoreId == store || view.Other?.StoreId == store || view.Reservation?.StoreId == store;
 
@@ -145,8 +144,8 @@ internal static class FailoverPolicy
 
     private static FailoverDecision DecideAboutLearner(MasterView view, MasterId learner, FailureDetector detector)
     {
-        // The learner is stuck, or was chosen for a short sync and now needs a full one. Replace it if another node can
-        // learn.
+        // The learner is stuck, or was expected to need only changes and now needs a full sync. Replace it if another
+        // node can become the learner.
         if (detector.HasStalled(learner) || detector.NeedsFullSyncAfterAll(learner))
         {
             FailureDetector next = detector.WithBackOff(learner, detector.Now);
@@ -167,7 +166,8 @@ internal static class FailoverPolicy
         return new FailoverDecision(change, detector with { ReturnedMaster = returned });
     }
 
-    // Returns a view with a new learner. If no node can learn, only removes an ended reservation or maintenance.
+    // Returns a view with a new learner. If no node can become the learner, only removes an ended reservation or
+    // maintenance.
     private static ViewChange? ChooseLearner(MasterView view, FailureDetector detector)
     {
         MasterId? learner = PickLearner(view.Primary, detector);
@@ -211,8 +211,8 @@ internal static class FailoverPolicy
         return ElectInSync(viewWithSkippedEpochs, returned, reason, detector);
     }
 
-    // Elects the in-sync master with the longest log. If each of the logs lacks acknowledged writes, elects none, and
-    // describes the best of these stores for operators.
+    // Elects the in-sync master with the longest log. If each of the logs lacks acknowledged writes, elects no master,
+    // and describes the store with the longest log for operators.
     private static FailoverDecision ElectInSync(
         MasterView view,
         IReadOnlyCollection<PingReply> inSync,
@@ -230,7 +230,8 @@ internal static class FailoverPolicy
         PingReply longest = Election.LongestLog(inSync, detector.Replies.Values);
         string? missingMaster = view.InSyncSet.FirstOrDefault(member => detector.FindByStore(member) is null)?.Name;
 
-        // The node of the missing master may be running with a new store, because it has quarantined its damaged one.
+        // No node has replied with the store of missingMaster. But a node of that name may have replied with a new
+        // store, because it has quarantined the old store as damaged.
         QuarantinedStore? damaged = missingMaster is null
             ? null
             : detector.Replies.GetValueOrDefault(missingMaster)?.DamagedStores.LastOrDefault();
@@ -254,7 +255,8 @@ internal static class FailoverPolicy
         RegistrySettings settings
     )
     {
-        // The master will not return if its store is back but not eligible, or if its name has another store.
+        // The stopped master will not return in two cases: the node with its store is no longer eligible, or the node
+        // with its name has another store.
         bool isGivenUp = detector.Replies.Values.Any(reply =>
             reply.Id.StoreId == reservation.StoreId ? !reply.IsEligible : reply.Id.Name == reservation.Name
         );
@@ -276,9 +278,9 @@ internal static class FailoverPolicy
         && primary.Id == view.Primary
         && primary.CompactedThrough <= reservation.AppliedThrough.Sequence;
 
-    // Returns a view without the maintenances that have ended, or null if none has. A maintenance is a time for which
-    // an operator has announced that a master may be away. If an ended one stayed in the view, a restarted registry
-    // would count its time from the beginning again.
+    // Returns a view without the maintenances that have ended, or null if no maintenance has ended. A maintenance is a
+    // time for which an operator has announced that a master may be away. If an ended maintenance stayed in the view, a
+    // restarted registry would let it begin again.
     private static ViewChange? RemoveEndedMaintenances(MasterView view, FailureDetector detector)
     {
         Maintenance? current = Maintenance.Where(view.Maintenance, one =>
@@ -289,9 +291,9 @@ internal static class FailoverPolicy
             : new ViewChange(view with { Epoch = view.Epoch + 1, Maintenance = current }, "a maintenance has ended");
     }
 
-    // Finds a node that can replace a learner in a full sync, because its store has this history and needs only
-    // changes. The node must reach the primary. Otherwise its sync would stall, it would be replaced, and it would then
-    // be chosen again, interrupting each new full sync.
+    // Called while the learner is doing a full sync. Finds a node that would be in sync sooner, because its store has
+    // the view's history and needs only changes. That node must reach the primary. Otherwise it would stall, be
+    // replaced and be chosen again, and so interrupt each new full sync.
     private static MasterId? FindReturnedMaster(MasterView view, MasterId learner, FailureDetector detector)
     {
         long compactedThrough = detector.Replies[view.Primary.Name].CompactedThrough;
@@ -310,15 +312,15 @@ internal static class FailoverPolicy
     }
 }
 
-/// <summary>A view to store, and the reason for the log.</summary>
+/// <summary>A view to store, and the reason for it as a text for operators.</summary>
 internal sealed record ViewChange(MasterView Next, string Reason);
 
 /// <summary>The result of <see cref="FailoverPolicy.Decide"/>.</summary>
 /// <param name="Change">The next view; <see langword="null"/> if the stored view stays.</param>
 /// <param name="Detector">The observations to continue with.</param>
 /// <param name="Older">
-/// Set if no primary can be elected because each in-sync store lacks acknowledged writes: the one with the longest log,
-/// for operators.
+/// The in-sync store with the longest log, for operators. Set only if no primary can be elected because each in-sync
+/// store lacks acknowledged writes.
 /// </param>
 internal sealed record FailoverDecision(ViewChange? Change, FailureDetector Detector, OlderStore? Older = null)
 {

@@ -5,14 +5,14 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Registry;
 
 /// <summary>
-/// The observations of one activation of the registry, that is, since the registry last started or moved to another
-/// node. Immutable: each round of pings gives the next instance. Times count from the activation's start, on its
-/// monotonic clock. Nothing is stored: a new activation starts empty, and counts a node as lost only after that node
-/// has missed several of its own pings.
+/// The registry's observations of the nodes in one activation. An activation begins when the registry starts or moves
+/// to another node. Immutable: each round of pings gives a new instance. Times count from the start of the activation,
+/// on a monotonic clock. Nothing is stored, so a new activation must itself ping a node several times before it counts
+/// the node as lost.
 /// </summary>
 internal sealed record FailureDetector
 {
-    /// <summary>The number of pings in a row after which a silent node counts as lost.</summary>
+    /// <summary>A node counts as lost when it has missed this many pings in a row.</summary>
     public const int MissedPingsLimit = 3;
 
     // A learner that was dropped is not chosen again for this time.
@@ -33,14 +33,16 @@ internal sealed record FailureDetector
     /// <summary>The names of the live nodes, as membership lists them.</summary>
     public IReadOnlyCollection<string> Members { get; private init; } = [];
 
-    /// <summary>The replies to the latest pings, by node name. Nodes that did not reply are missing.</summary>
+    /// <summary>The replies to the latest pings, by node name. A node that did not reply has no item.</summary>
     public IReadOnlyDictionary<string, PingReply> Replies { get; private init; } =
         ImmutableSortedDictionary<string, PingReply>.Empty;
 
     /// <summary>The time for which no member of the in-sync set has been alive.</summary>
     public TimeSpan OutageDuration => Outage is { } outage ? Now - outage.Since : TimeSpan.Zero;
 
-    /// <summary>The time since the start of the current series of rounds in which some node did not reply.</summary>
+    /// <summary>
+    /// The time since rounds stopped getting replies from all nodes. Zero if all nodes replied in the latest round.
+    /// </summary>
     public TimeSpan SilenceDuration => SomeNodeSilentSince is { } since ? Now - since : TimeSpan.Zero;
 
     /// <summary>
@@ -49,12 +51,13 @@ internal sealed record FailureDetector
     public CommittedLog? Committed { get; private init; }
 
     /// <summary>
-    /// A former master that came back and replaced a learner in a full sync, because it seemed to need only changes.
+    /// A former master that came back and was made the learner, because it seemed to need only changes. It replaced a
+    /// learner that was doing a full sync.
     /// </summary>
     public MasterId? ReturnedMaster { get; init; }
 
     // The newest committed position that was known before the latest pings. The nodes replied later, so the log of an
-    // intact in-sync store must reach it.
+    // intact in-sync store must reach this position.
     private CommittedLog? CommittedBeforePings { get; init; }
 
     // The latest reply of each node, by node name. Lost nodes are removed.
@@ -78,16 +81,17 @@ internal sealed record FailureDetector
     private (RestartReservation Reservation, TimeSpan Since)? Reservation { get; init; }
 
     // The maintenances in the view, by store id. A maintenance is a time for which an operator has announced that a
-    // master may be away. Since is the time at which this activation first saw it.
+    // master may be away. Since is the time at which this activation first saw the maintenance.
     private ImmutableDictionary<Guid, (TimeSpan Duration, TimeSpan Since)> Maintenances { get; init; } =
         ImmutableDictionary<Guid, (TimeSpan, TimeSpan)>.Empty;
 
-    // The time at which each master was dropped. It is not chosen as the learner for BackOffDuration from then on.
+    // The time at which each master was dropped. The master is not chosen as the learner for BackOffDuration from then
+    // on.
     private ImmutableDictionary<MasterId, TimeSpan> BackOffs { get; init; } =
         ImmutableDictionary<MasterId, TimeSpan>.Empty;
 
     /// <summary>Returns the observations after a round of pings.</summary>
-    /// <param name="stored">The content of the storage, which was read before the pings.</param>
+    /// <param name="stored">The stored view and committed position, as read before the pings.</param>
     /// <param name="replies">The replies, by node name.</param>
     /// <param name="members">The names of the live nodes.</param>
     /// <param name="now">The time since the activation's start.</param>
@@ -126,7 +130,10 @@ internal sealed record FailureDetector
         return next.WithTimersFor(view);
     }
 
-    /// <summary>Returns the observations with the replies of an extra round, which counts no missed pings.</summary>
+    /// <summary>
+    /// Returns the observations with the replies of an extra round of pings. Unlike <see cref="After"/>, it does not
+    /// count missed pings.
+    /// </summary>
     public FailureDetector WithReplies(
         IReadOnlyDictionary<string, PingReply> replies,
         IReadOnlyCollection<string> members,
@@ -135,7 +142,7 @@ internal sealed record FailureDetector
 
     /// <summary>
     /// Marks a node that has just missed several pings outside the regular rounds. For the next
-    /// <see cref="PingTimeout"/>, rounds do not ping it and count it as lost at once.
+    /// <see cref="PingTimeout"/>, rounds skip that node, and the node counts as lost.
     /// </summary>
     public FailureDetector WithUnreachable(string name, TimeSpan now) => this with { MarkedUnreachable = (name, now) };
 
@@ -152,16 +159,16 @@ internal sealed record FailureDetector
         return next;
     }
 
-    /// <summary>Restarts the time of a store's maintenance, because an operator has set it again.</summary>
+    /// <summary>Restarts the timer of a store's maintenance, because an operator has announced it again.</summary>
     public FailureDetector WithMaintenanceReset(Guid store) => this with { Maintenances = Maintenances.Remove(store) };
 
-    /// <summary>Returns whether the node was marked as unreachable a moment ago. Pings skip it then.</summary>
+    /// <summary>Returns whether the node was marked as unreachable less than <see cref="PingTimeout"/> ago.</summary>
     public bool IsUnreachable(string name, TimeSpan now) =>
         MarkedUnreachable is { } unreachable && unreachable.Name == name && now - unreachable.Since < PingTimeout;
 
     /// <summary>
-    /// Returns whether that incarnation of a master counts as alive. It may have missed a ping or two. A new activation
-    /// also counts a member as alive that has not replied yet, until it has pinged often enough to decide.
+    /// Returns whether that incarnation of a master counts as alive. A master that has missed a ping or two still does.
+    /// In the first <see cref="MissedPingsLimit"/> rounds of an activation, so does a member that has not replied yet.
     /// </summary>
     public bool IsAlive(MasterId master) =>
         Heartbeats.TryGetValue(master.Name, out Heartbeat? heartbeat)
@@ -170,7 +177,7 @@ internal sealed record FailureDetector
 
     /// <summary>
     /// Returns whether any incarnation of the node has replied to one of the last few pings. Unlike
-    /// <see cref="IsAlive"/>, it is false for a node that has never replied to this activation.
+    /// <see cref="IsAlive"/>, this method returns false for a node that has never replied to this activation.
     /// </summary>
     public bool IsResponsive(string name) => Heartbeats.ContainsKey(name);
 
@@ -178,7 +185,9 @@ internal sealed record FailureDetector
     public bool LacksCommittedWrites(PingReply node, MasterView view) =>
         CommittedBeforePings?.IsMissingIn(node, view) == true;
 
-    /// <summary>Returns the reply of the node with the master's store, even after a restart with a new name.</summary>
+    /// <summary>
+    /// Returns the reply of the node with the master's store, even if that node has restarted with a new name.
+    /// </summary>
     public PingReply? FindByStore(MasterId master) =>
         Replies.Values.FirstOrDefault(reply => reply.Id.StoreId == master.StoreId);
 
@@ -205,7 +214,10 @@ internal sealed record FailureDetector
         return waited >= StallLimit;
     }
 
-    /// <summary>Returns whether the <see cref="ReturnedMaster"/> has to do a full sync nevertheless.</summary>
+    /// <summary>
+    /// Returns whether the learner is the <see cref="ReturnedMaster"/>, and is doing a full sync although it seemed to
+    /// need only changes.
+    /// </summary>
     public bool NeedsFullSyncAfterAll(MasterId learner) =>
         learner == ReturnedMaster && Replies.GetValueOrDefault(learner.Name)?.Learner is { IsFullSync: true };
 
@@ -219,7 +231,7 @@ internal sealed record FailureDetector
             ? maintenance.Duration - (Now - known.Since)
             : maintenance.Duration;
 
-    // A new activation has not pinged often enough to count a listed node as lost.
+    // True if the node is a member, and this activation has not yet run enough rounds to count it as lost.
     private bool IsUndecided(string name) =>
         Rounds < MissedPingsLimit && !IsUnreachable(name, Now) && Members.Contains(name);
 
@@ -315,11 +327,13 @@ internal sealed record FailureDetector
 /// <summary>The progress of a learner.</summary>
 /// <param name="Learner">The learner.</param>
 /// <param name="PagesTaken">
-/// The number of pages that it has fetched from the primary; -1 before its first report.
+/// The number of pages that the learner has fetched from the primary; -1 before the learner's first report.
 /// </param>
-/// <param name="StalledFor">The time since it last fetched a page.</param>
-/// <param name="WasFullySynced">Whether it has been fully synced at some time.</param>
-/// <param name="SyncedFor">The time for which it has been fully synced without being added to the in-sync set.</param>
+/// <param name="StalledFor">The time since the learner last fetched a page.</param>
+/// <param name="WasFullySynced">Whether the learner has been fully synced at some time.</param>
+/// <param name="SyncedFor">
+/// The time for which the learner has been fully synced without being added to the in-sync set.
+/// </param>
 /// <param name="UpdatedAt">The time of the latest report.</param>
 internal sealed record LearnerProgress(
     MasterId Learner,

@@ -10,7 +10,8 @@ namespace Diststore.Core.Registry;
 /// <summary>
 /// The singleton that decides about failover, like Kafka's controller. It pings the nodes
 /// (<see cref="FailureDetector"/>), decides (<see cref="FailoverPolicy"/>), stores the new view by compare-and-swap,
-/// and then announces it. Only the registry creates views. Two registries on one storage are safe. Not thread-safe.
+/// and then announces the view. Only the registry creates views. Two registries on one storage are safe. Not
+/// thread-safe.
 /// </summary>
 public sealed class MasterRegistry : IRegistry
 {
@@ -31,13 +32,14 @@ public sealed class MasterRegistry : IRegistry
     private readonly SingleFlight<bool> _rounds;
     private readonly long _startedAt;
 
-    // By node name: when the last ping with a disk write was sent that the node answered.
+    // By node name: the time of the last successful ping with a disk write, taken when the ping was sent.
     private readonly Dictionary<string, TimeSpan> _writeProvedAt = new(StringComparer.Ordinal);
 
     private FailureDetector _detector = FailureDetector.None;
     private MasterId? _awaitedMaster; // must reply before a lost view is restored
 
-    // The store that the last round could not make the primary, because it lacks acknowledged writes. For operators.
+    // An in-sync store that lacks acknowledged writes, and that the last round therefore did not elect. Only reported
+    // to operators.
     private OlderStore? _olderStore;
 
     private Task? _firstElection;
@@ -83,8 +85,8 @@ public sealed class MasterRegistry : IRegistry
     /// </summary>
     public Task TickAsync() => _rounds.NextAsync();
 
-    /// <summary>Returns the name of the node on which the registry should run, by the latest round.</summary>
-    /// <param name="current">The name of the node on which it runs.</param>
+    /// <summary>Returns the name of the node on which the registry should run, judging by the latest round.</summary>
+    /// <param name="current">The name of the node on which the registry runs now.</param>
     /// <param name="view">The newest view that this node knows, if any.</param>
     public string ChooseNode(string current, MasterView? view) =>
         view is null ? current : RegistryHostSelector.Choose(current, view, _detector);
@@ -219,7 +221,8 @@ public sealed class MasterRegistry : IRegistry
         return stored.View;
     }
 
-    // Returns the running task if there is one, and otherwise starts it. So concurrent callers share one execution.
+    // Returns `running` if that task has not completed, and otherwise starts a new task. So concurrent callers share
+    // one execution.
     private static Task JoinOrStartAsync(ref Task? running, Func<Task> run)
     {
         if (running is null || running.IsCompleted)
@@ -236,9 +239,9 @@ public sealed class MasterRegistry : IRegistry
         }
     }
 
-    // A node has reported that the primary does not answer. Pings the primary until it replies or counts as lost, and
-    // in the second case runs a round at once. A ping of a dead process fails immediately, so the pings are spaced by
-    // RetryPause. Otherwise one brief fault would use up all of them.
+    // A node has reported that the primary does not answer. Pings the primary until it replies, at most
+    // MissedPingsLimit times. If the primary's incarnation does not reply, runs a round at once. A ping can fail
+    // immediately, so the pings are RetryPause apart. Otherwise one brief fault could make all pings fail.
     private async Task CheckPrimaryAsync(MasterView view)
     {
         long sentAt = _time.GetTimestamp();
@@ -280,7 +283,7 @@ public sealed class MasterRegistry : IRegistry
         string[] names = [.. _transport.Members.Where(name => !_detector.IsUnreachable(name, Now))];
         Dictionary<string, PingReply> replies = await PingAsync(names, name => NeedsWriteProof(name, stored.View));
 
-        // Without a stored view, the cluster identity comes from the replies, which may disagree about it.
+        // Without a stored view, the cluster identity comes from the replies, and they may name different identities.
         string? identityConflict = null;
         Guid cluster;
         if (stored.View is null)
@@ -317,7 +320,7 @@ public sealed class MasterRegistry : IRegistry
         }
         else if (isViewLost)
         {
-            await RestoreViewAsync(stored, remembered!, await PingWritableAsync(replies.Keys));
+            await RestoreViewAsync(stored, remembered!, await PingWithWriteAsync(replies.Keys));
         }
         else if (stored.View is { } view)
         {
@@ -325,7 +328,7 @@ public sealed class MasterRegistry : IRegistry
             if (decision.Change is not null)
             {
                 // Decide again with only the nodes that can write: the others must not get a role.
-                decision = FailoverPolicy.Decide(view, await PingWritableAsync(replies.Keys), _settings, NewId());
+                decision = FailoverPolicy.Decide(view, await PingWithWriteAsync(replies.Keys), _settings, NewId());
             }
 
             _detector = decision.Detector;
@@ -348,7 +351,8 @@ public sealed class MasterRegistry : IRegistry
         }
         else if (_olderStore is not null)
         {
-            // If the refused node has only missed a ping, operators must still see why there is no primary.
+            // Keep _olderStore if its node has only missed a ping, because operators must still see why there is no
+            // primary.
             bool hasOnlyMissedPing = !replies.ContainsKey(_olderStore.Name) && _detector.IsResponsive(_olderStore.Name);
             if (!hasOnlyMissedPing)
             {
@@ -357,7 +361,7 @@ public sealed class MasterRegistry : IRegistry
         }
     }
 
-    // A ping with a write costs an fsync, so each master gets one only once per WriteProofPeriod.
+    // A ping with a write costs an fsync, so each master gets such a ping only once per WriteProofPeriod.
     private bool NeedsWriteProof(string name, MasterView? view)
     {
         bool isMaster = name == view?.Primary.Name || name == view?.Other?.Name;
@@ -369,8 +373,9 @@ public sealed class MasterRegistry : IRegistry
         return !_writeProvedAt.TryGetValue(name, out TimeSpan provedAt) || Now - provedAt >= WriteProofPeriod;
     }
 
-    // Pings the nodes again with a disk write. Returns observations with only the replies of those that could write.
-    private async Task<FailureDetector> PingWritableAsync(IEnumerable<string> names)
+    // Pings the nodes again with a disk write. Returns observations with only the replies of the nodes that could
+    // write.
+    private async Task<FailureDetector> PingWithWriteAsync(IEnumerable<string> names)
     {
         Dictionary<string, PingReply> replies = await PingAsync([.. names]);
         return _detector.WithReplies(replies, _transport.Members, Now);
@@ -403,7 +408,8 @@ public sealed class MasterRegistry : IRegistry
         }
 
         // No node remembers a view or has data, as in a new cluster. But a damaged quarantined store shows that the
-        // cluster had data, and that the view was lost with that store. An election would silently start it empty.
+        // cluster had data, and that the view was lost with that store. An election would silently start the cluster
+        // without its data.
         int storesWithData = replies.Values.Count(static reply => reply.HasReplicatedData);
         PingReply? damaged = replies.Values.FirstOrDefault(static reply => reply.DamagedStores.Any());
         if (storesWithData == 0 && damaged is not null)
@@ -435,7 +441,8 @@ public sealed class MasterRegistry : IRegistry
         }
     }
 
-    // The storage has lost the view, or returned to an older one.
+    // Called if the storage has lost the view, or has returned to an older view. Stores the remembered view with a much
+    // higher epoch, once all masters that may know a newer view have replied.
     private async Task RestoreViewAsync(StoredView stored, MasterView remembered, FailureDetector detector)
     {
         _awaitedMaster = ViewRecovery.MissingForRecovery(remembered, detector);
@@ -452,7 +459,8 @@ public sealed class MasterRegistry : IRegistry
 
     private Guid NewId() => RandomIds.Create(_random);
 
-    // Stores the view, then announces it. Returns the view that is stored afterwards, which may be another one.
+    // Stores `next` and announces it. Returns the view that the storage holds afterwards. If the write failed, that may
+    // be another view than `next`.
     private async Task<MasterView?> ReplaceAsync(StoredView stored, MasterView next, string reason)
     {
         bool isReplaced = false;
@@ -482,7 +490,7 @@ public sealed class MasterRegistry : IRegistry
         return next;
     }
 
-    // An announcement may get lost: each node also reads the view every second.
+    // A lost announcement does no harm, because each node also reads the view every second.
     private async Task AnnounceAsync(string member, MasterView view)
     {
         try
@@ -498,8 +506,8 @@ public sealed class MasterRegistry : IRegistry
     // True if the master replies, and its log reaches both the sequence and the committed position.
     private async Task<bool> HasLogThroughAsync(StoredView stored, MasterId master, long sequence)
     {
-        // The committed position is taken before the ping. One taken later could be ahead of the reply although the log
-        // is intact.
+        // The committed position is read before the ping. A position that was read after the ping could be ahead of the
+        // reply, even if the master's log is intact.
         CommittedLog? committed = FindCommittedPosition(stored);
         PingReply? reply = await PingAsync(master.Name);
         if (reply is null || reply.Id != master || reply.Last.Sequence < sequence)
@@ -589,7 +597,7 @@ public sealed class MasterRegistry : IRegistry
 
         _detector = _detector.WithMaintenanceReset(store);
 
-        // Keep the maintenances of the other masters. This store's own one is replaced or ended.
+        // Keep the maintenances of the other masters. The maintenance of this store is replaced or ended.
         Maintenance? others = Maintenance.Where(view.Maintenance, one =>
             one.StoreId != store && FailoverPolicy.IsMaster(view, one.StoreId)
         );
@@ -620,7 +628,7 @@ public sealed class MasterRegistry : IRegistry
         Guid cluster = stored.View?.ClusterIdentity ?? clusterOfNode;
         Dictionary<string, PingReply> writableNodes = ClusterIdentity.ExcludeForeign(cluster, replies.WritableNodes);
         Dictionary<string, PingReply> allNodes = ClusterIdentity.ExcludeForeign(cluster, replies.AllNodes);
-        OperatorReply? problem = ViewRecovery.FindForcedElectionRefusal(
+        OperatorReply? refusal = ViewRecovery.FindForcedElectionRefusal(
             node,
             acceptsDataLoss,
             stored.View,
@@ -628,9 +636,9 @@ public sealed class MasterRegistry : IRegistry
             writableNodes,
             allNodes
         );
-        if (problem is not null)
+        if (refusal is not null)
         {
-            return problem;
+            return refusal;
         }
 
         FailureDetector detector = _detector.WithReplies(writableNodes, _transport.Members, Now);
@@ -662,8 +670,8 @@ public sealed class MasterRegistry : IRegistry
         );
     }
 
-    // Pings each node both with and without a disk write, because a node with a failed disk answers only the second
-    // kind. Tries as often as it takes to count a node as lost, so that one missed ping does not exclude a node.
+    // Pings each node both with and without a disk write, because a node with a failed disk answers only a ping without
+    // a write. Tries up to MissedPingsLimit times, so that one missed ping does not exclude a node.
     private async Task<ForcedElectionReplies> PingForForcedElectionAsync()
     {
         var writableNodes = new Dictionary<string, PingReply>(StringComparer.Ordinal);
@@ -700,7 +708,9 @@ public sealed class MasterRegistry : IRegistry
     /// <param name="WritableNodes">
     /// The nodes whose store accepts writes, by name. Only these can become the primary.
     /// </param>
-    /// <param name="AllNodes">All nodes that replied. A failed disk may still hold acknowledged writes.</param>
+    /// <param name="AllNodes">
+    /// All nodes that replied. This includes nodes with a failed disk, which may still hold acknowledged writes.
+    /// </param>
     private sealed record ForcedElectionReplies(
         Dictionary<string, PingReply> WritableNodes,
         Dictionary<string, PingReply> AllNodes

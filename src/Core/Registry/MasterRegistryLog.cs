@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Core.Registry;
 
 /// <summary>
-/// The registry's events and log messages. The messages have the event ids 100 to 199, whose meaning never changes. A
-/// failure that repeats with the same reason is reported only the first time. Registry scheduler only.
+/// The registry's events and log messages. The log messages have the ids 100 to 199, and an id never changes its
+/// meaning. A failure that repeats with the same reason is reported only the first time. Registry scheduler only.
 /// </summary>
 internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder events)
 {
@@ -27,7 +27,7 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
         _recoveries.OnSuccess();
     }
 
-    /// <summary>Logs why no first masters were elected.</summary>
+    /// <summary>Logs why no primary was elected.</summary>
     public void NotElected(string reason)
     {
         if (_elections.OnFailure(reason))

@@ -4,20 +4,20 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Registry;
 
 /// <summary>
-/// Chooses the node on which the registry runs. Pure functions. The registry avoids the masters: if it failed together
-/// with one, the failover would have to wait until Orleans' membership has declared that node dead and the registry has
-/// started elsewhere. But it moves off the masters only to a node that has just reached both, and otherwise runs on the
-/// secondary. Without that rule it would alternate between the ends of a cut link, and each end would replace the other
-/// as a master.
+/// Chooses the node on which the registry runs. Pure functions. The registry avoids the masters. If the registry failed
+/// together with a master, the failover would have to wait until Orleans has declared that node dead and has started
+/// the registry elsewhere. But the registry moves only to a node that has just reached both masters, and otherwise runs
+/// on the secondary. Without this condition, the registry would alternate between the two ends of a cut link, and each
+/// time replace the master at the other end.
 /// </summary>
 internal static class RegistryHostSelector
 {
     // Orleans' membership removes a failed node within this time. So a member that is silent for longer is alive, and
-    // only its link to this node is cut.
+    // only its link to the registry's node is cut.
     private static readonly TimeSpan CutOffAfter = TimeSpan.FromSeconds(5);
 
     /// <summary>Returns the name of the node to which the registry moves, or <paramref name="current"/>.</summary>
-    /// <param name="current">The name of the node on which it runs.</param>
+    /// <param name="current">The name of the node on which the registry runs now.</param>
     /// <param name="view">The newest view.</param>
     /// <param name="detector">The registry's observations.</param>
     public static string Choose(string current, MasterView view, FailureDetector detector)
@@ -54,7 +54,8 @@ internal static class RegistryHostSelector
         return FindNodeThatReached([primary, secondary], detector) ?? secondary.Name;
     }
 
-    // No failover is possible, so the registry moves only if a cut link keeps it from adding a second master.
+    // With one master in sync, no failover is possible. So the registry moves only if a cut link keeps it from adding a
+    // second master.
     private static string ChooseForOneMaster(string current, MasterView view, FailureDetector detector)
     {
         if (detector.SilenceDuration < CutOffAfter)
@@ -67,8 +68,8 @@ internal static class RegistryHostSelector
             return FindNodeThatReached([view.Primary], detector) ?? current;
         }
 
-        // Some member is cut off from this node, and it may be the only one that can be the learner. The primary may
-        // still reach it, so the registry moves to the primary if a learner is needed.
+        // Some member is cut off from the registry's node, and no other member may be able to become the learner. The
+        // primary may still reach that member, so the registry moves to the primary if a learner is needed.
         bool hasLearner = view.Other is { } learner && detector.IsAlive(learner);
         bool needsLearner = !hasLearner && view.Reservation is null;
         return needsLearner && HasReplied(view.Primary, detector) ? view.Primary.Name : current;

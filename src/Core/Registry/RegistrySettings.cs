@@ -4,6 +4,6 @@ namespace Diststore.Core.Registry;
 /// <param name="MinInSync">The smallest in-sync set with which the primary accepts writes.</param>
 /// <param name="RestartGrace">
 /// How long no other node replaces a master that has stopped gracefully (its restart reservation). With zero, the
-/// default, it is replaced at once.
+/// default, the master is replaced at once.
 /// </param>
 public sealed record RegistrySettings(int MinInSync = 1, TimeSpan RestartGrace = default);

@@ -10,15 +10,18 @@ internal static class ViewRecovery
     // A lost view may have had successors that no node remembers. Skipping epochs ensures that none is used twice.
     private const int MinEpochsSkipped = 1000;
 
-    // SkipEpochs skips a further random number of epochs below this one. If a cluster is started twice from the same
-    // restored state, both starts choose the same epoch with a chance of 1 in this number.
+    // SkipEpochs skips MinEpochsSkipped epochs, plus a random number of epochs that is less than this constant. So two
+    // starts from the same restored state choose the same epoch with a chance of only 1 in 9,000.
     private const int RandomEpochsRange = 9000;
 
-    // The number of epochs that NextEpoch skips. A forgotten successor of the lost view may have come from SkipEpochs,
-    // so the first two terms cover the longest such skip. The third covers the ordinary successors.
+    // The number of epochs that NextEpoch skips. A lost view may have had successors, and SkipEpochs may have chosen
+    // the epoch of one of them. MinEpochsSkipped + RandomEpochsRange covers the longest such skip. The second
+    // MinEpochsSkipped covers successors that raised the epoch by one.
     private const int RecoveryGap = MinEpochsSkipped + RandomEpochsRange + MinEpochsSkipped;
 
-    /// <summary>Returns the newest view that a node remembers, of the same history as the stored one.</summary>
+    /// <summary>
+    /// Returns the newest view that a node remembers, among the views of the same history as <paramref name="stored"/>.
+    /// </summary>
     public static MasterView? HighestRemembered(IEnumerable<PingReply> replies, MasterView? stored) =>
         replies
             .Select(static reply => reply.View)
@@ -27,20 +30,22 @@ internal static class ViewRecovery
             .MaxBy(static view => view.Epoch);
 
     /// <summary>
-    /// Returns an epoch far beyond all known ones, so that it is higher than any that a lost view may have used.
+    /// Returns an epoch far beyond all known ones, and so beyond any epoch that a lost view may have had.
     /// </summary>
     public static long NextEpoch(MasterView? known, IReadOnlyDictionary<string, PingReply> replies) =>
         Math.Max(known?.Epoch ?? 0, replies.Values.Max(static reply => reply.HighestEpoch)) + RecoveryGap;
 
     /// <summary>
-    /// Skips a random number of epochs after all masters were down. Their disks and those of the voters may have been
-    /// restored to an older state. If epochs were reused, new writes would get the versions of lost ones, and no node
-    /// could notice the loss.
+    /// Skips a random number of epochs after all masters were down. The disks of the masters and the voters may have
+    /// been restored to an older state. If epochs were reused, new writes would get the versions of lost ones, and no
+    /// node could notice the loss.
     /// </summary>
     public static long SkipEpochs(long epoch, Guid random) =>
         epoch + MinEpochsSkipped + (BitConverter.ToUInt32(random.ToByteArray()) % RandomEpochsRange);
 
-    /// <summary>Returns a contested view if a node replied that was in sync in another history.</summary>
+    /// <summary>
+    /// Returns a contested view if one of the replies is from a node that was in sync in another history.
+    /// </summary>
     public static ViewChange? FindConflict(MasterView view, IReadOnlyDictionary<string, PingReply> replies)
     {
         PingReply? other = replies.Values.FirstOrDefault(reply => reply.View?.ConflictsWith(view, reply.Id) == true);
@@ -57,9 +62,9 @@ internal static class ViewRecovery
     }
 
     /// <summary>
-    /// Returns a master that must still reply before a lost view is restored, because it may know a newer view; null if
-    /// all have replied. These masters are the members of the in-sync set, and the candidate: the learner that the
-    /// primary has asked the registry to add.
+    /// Returns a master that must still reply before a lost view is restored, because that master may know a newer
+    /// view; null if all have replied. The members of the in-sync set must reply. So must the candidate, which is a
+    /// learner that the primary has asked the registry to add to that set.
     /// </summary>
     public static MasterId? MissingForRecovery(MasterView remembered, FailureDetector detector)
     {
@@ -77,8 +82,8 @@ internal static class ViewRecovery
     /// <param name="acceptsDataLoss">Whether the operator accepts that acknowledged writes are lost.</param>
     /// <param name="stored">The stored view.</param>
     /// <param name="committed">
-    /// The newest committed position that was known before the replies. A store whose log does not reach it has lost
-    /// acknowledged writes.
+    /// The newest committed position that was known before the nodes were pinged. A store whose log does not reach this
+    /// position has lost acknowledged writes.
     /// </param>
     /// <param name="writableNodes">The replies of nodes whose store accepts writes.</param>
     /// <param name="allNodes">The replies of all nodes, including those whose disk has failed.</param>

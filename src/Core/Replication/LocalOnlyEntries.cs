@@ -5,15 +5,15 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Replication;
 
 /// <summary>
-/// The local-only entries of this node. Each poll reports to the primary whether there are any. If the masters do not
-/// have a key, a read then asks only the nodes that may have it. So after this node has reported "none", reads skip it
-/// for a while. A put therefore waits until no primary relies on that report any more. Otherwise a read could miss an
-/// entry whose put has completed. Node scheduler only.
+/// The local-only entries of this node. With each poll, this node reports to the primary whether it has any. A read of
+/// a key that the masters do not have asks only the nodes that may have local-only entries. So after this node has
+/// reported "none", reads skip it for a while. A put therefore waits until no primary relies on that report any more.
+/// Otherwise a read could miss an entry whose put has completed. Node scheduler only.
 /// </summary>
 internal sealed class LocalOnlyEntries(NodeContext context)
 {
     /// <summary>
-    /// The maximum number of puts that wait for a report of "none" to run out. Further ones are rejected.
+    /// The maximum number of puts that wait until no reader relies on a report of "none". Further puts are rejected.
     /// </summary>
     public const int MaxWaiting = 1024;
 
@@ -26,23 +26,24 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     private long _lastNoneNumber; // the number of the last report of "none"
     private int _changesInProgress; // puts and deletes that have not completed
 
-    // When this node last reported "none". It begins as the start time of the node, because an earlier incarnation may
-    // have reported "none" just before.
+    // When this node last reported "none". The initial value is the start time of the node, because an earlier
+    // incarnation may have reported "none" just before.
     private long _lastNoneAt = context.Time.GetTimestamp();
 
-    // When a primary first confirmed a report that this node has entries; null if none has since the last "none".
+    // When a primary first confirmed a report that this node has entries; null if that has not happened since the last
+    // report of "none".
     private long? _primaryInformedAt;
 
     /// <summary>Requests a poll of the primary, which also sends a report.</summary>
     public Action? OnReportNeeded { get; set; }
 
-    // A put or delete in progress counts as an entry, so that "none" is not reported while one is under way.
+    // A put or delete in progress counts as an entry, so that "none" is not reported during the change.
     private bool HasAny => _changesInProgress > 0 || context.Store.State.LocalEntries > 0;
 
     // The time for which a primary relies on a report, with a margin for the difference of the clocks.
     private TimeSpan ReportLifetime => context.Settings.LocalOnlyBound * (1 + ClockMargin);
 
-    /// <summary>Stores an entry. When it completes, reads on all nodes find the entry.</summary>
+    /// <summary>Stores an entry. When the task completes, reads on all nodes find the entry.</summary>
     public async Task<WriteResult> PutAsync(Entry entry)
     {
         string name = context.Settings.Name;
@@ -96,7 +97,7 @@ internal sealed class LocalOnlyEntries(NodeContext context)
         }
     }
 
-    /// <summary>Creates the next report, which repeats the timestamp of the primary's last response.</summary>
+    /// <summary>Creates the next report, with the timestamp from the primary's last reply to a poll.</summary>
     public LocalEntriesReport CreateReport(PrimaryTimestamp timestamp)
     {
         bool hasAny = HasAny;
@@ -129,9 +130,9 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     private bool MustWait => RemainingWait() > TimeSpan.Zero;
 
     // Returns the time until no reader relies on this node's last "none". A primary uses that report for at most one
-    // ReportLifetime, or until it learns that this node has entries. A response that the primary gave meanwhile may be
-    // used for one more ReportLifetime. So the wait ends one lifetime after the primary was informed, and at the latest
-    // two lifetimes after the last "none".
+    // ReportLifetime, or until it learns that this node has entries. A reader may use the primary's list of possible
+    // holders for one more ReportLifetime. So the wait ends one lifetime after the primary was informed, and at the
+    // latest two lifetimes after the last "none".
     private TimeSpan RemainingWait()
     {
         TimeSpan longestWait = (2 * ReportLifetime) - context.Time.GetElapsedTime(_lastNoneAt);

@@ -8,9 +8,9 @@ namespace Diststore.Core.Replication;
 
 /// <summary>
 /// Finds out whether acknowledged writes were lost in an election, for instance because the new primary's disk was
-/// restored to an older state. Asks each new primary whether its log has what this store has applied. Pending batches
-/// do not count, because they may never have been acknowledged. If writes were lost, the store is quarantined, and the
-/// node starts again with an empty one. Node scheduler only.
+/// restored to an older state. Asks each new primary whether the primary's log has all that this node has applied.
+/// Pending batches do not count, because they may never have been acknowledged. If writes were lost, the store is
+/// quarantined, and the node starts again with an empty one. Node scheduler only.
 /// </summary>
 internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
 {
@@ -18,8 +18,8 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
 
     private MasterId? _checkedPrimary; // the last primary whose log has all that this store has applied
 
-    // The pending batches that this node had as the secondary when its last process ended. The primary may or may not
-    // have acknowledged them.
+    // The pending batches that this node had as the secondary before its last restart. The primary may or may not have
+    // acknowledged their writes.
     private ImmutableList<Batch> _pendingAtStart = PendingAsSecondary(context.Store);
 
     /// <summary>Repeats the check until it succeeds or a newer view is known.</summary>
@@ -32,8 +32,8 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
     }
 
     /// <summary>
-    /// Returns true if the primary has all writes that this store has applied. Returns false if it lacks some, or
-    /// cannot tell yet.
+    /// Returns true if the primary has all writes that this store has applied. Returns false if the primary lacks some
+    /// of them, or cannot tell yet.
     /// </summary>
     public async Task<bool> CheckAsync(MasterView view)
     {
@@ -53,8 +53,8 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
             return true;
         }
 
-        // First ask for the last batch that was pending at the start. If the primary has it, it also has everything
-        // before, and no second question is needed. Null means that the primary cannot tell yet.
+        // First ask for the last batch that was pending at the start. A primary that has this batch also has all
+        // earlier ones, so the applied position need not be checked. Null means that the primary cannot tell yet.
         bool? primaryHasPending = false;
         if (_pendingAtStart.Count > 0 && _pendingAtStart[^1].Last > applied)
         {
@@ -155,7 +155,8 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
             context.Settings.ReplyTimeout
         );
 
-    // Returns whether the primary's log has the position, or null if it cannot tell now. Adopts the reply's view.
+    // Returns whether the primary's log has the position, or null if the primary cannot tell yet. Adopts the reply's
+    // view.
     private bool? PrimaryHasPosition(MasterView view, LogReply? reply)
     {
         if (reply?.View is { } newer)
@@ -163,7 +164,8 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
             views.Adopt(newer);
         }
 
-        // TooOld means that the primary no longer knows the epochs of that time. That is no evidence of a loss.
+        // TooOld means that the primary no longer knows the epochs of such old positions. This is no evidence of a
+        // loss.
         return reply?.Presence switch
         {
             LogPresence.Contained or LogPresence.TooOld => true,

@@ -16,16 +16,16 @@ namespace Diststore.Core.Replication;
 )]
 internal sealed class NodeContext
 {
-    // Cancelled with Cancel and not CancelAsync, so that its callbacks run on the node's scheduler.
+    // Stop calls Cancel and not CancelAsync on this source, so that the callbacks run on the node's scheduler.
     private readonly CancellationTokenSource _stopping = new();
 
-    // The maximum number of names in _seenMembers. Beyond it, the set starts again with the current members.
+    // The maximum number of names in _seenMembers. A larger set is cleared and filled with the current members.
     private const int MaxSeenMembers = 4096;
 
     private readonly HashSet<string> _seenMembers = new(StringComparer.Ordinal);
 
-    // The sources that cancel calls to the current primary, and to former primaries that are still in sync, by node
-    // name.
+    // By node name: the source that cancels calls to that node. Holds the current primary, and former primaries that
+    // are still in sync.
     private readonly Dictionary<string, PrimaryCalls> _callsByPrimary = [];
     private IReadOnlyList<string>? _lastMembers;
     private volatile Relay? _relay;
@@ -35,7 +35,7 @@ internal sealed class NodeContext
 
     public required NodeSettings Settings { get; init; }
 
-    /// <summary>The node's store. It reports failures to the node.</summary>
+    /// <summary>The node's store, wrapped so that the node learns of each failed operation.</summary>
     public required IStore Store { get; init; }
 
     /// <summary>The node's quarantined stores.</summary>
@@ -73,7 +73,7 @@ internal sealed class NodeContext
     }
 
     /// <summary>
-    /// Returns the node of that name, see <see cref="ITransport.Peer"/>. Calls to the primary pass the
+    /// Returns the node of that name, see <see cref="ITransport.Peer"/>. Calls to the primary go through the
     /// <see cref="Relay"/>, if there is one. Calls between the masters use <see cref="Transport"/> instead.
     /// Thread-safe.
     /// </summary>
@@ -84,8 +84,8 @@ internal sealed class NodeContext
     public Task<T> OnSchedulerAsync<T>(Func<Task<T>> work) => NodeScheduler.RunAsync(Scheduler, work);
 
     /// <summary>
-    /// Records the newest view. If a former primary is no longer in sync, it may hang, so calls to it are cancelled. A
-    /// short delay lets replies arrive that are already on their way.
+    /// Records the newest view. Cancels the calls to each former primary that is no longer in sync, because such a node
+    /// may hang. The cancellation is delayed a little, so that replies that are on their way can still arrive.
     /// </summary>
     public void OnView(MasterView view)
     {
@@ -100,8 +100,8 @@ internal sealed class NodeContext
     }
 
     /// <summary>
-    /// Cancels the calls to the primary that are under way, after a short delay. It is called when a relay was
-    /// selected, because these calls still use the cut link. Later calls are not affected.
+    /// Cancels, after a short delay, the calls to the primary that are under way now. <see cref="RelaySelector"/> calls
+    /// this method when it has selected a relay, because earlier calls still use the cut link.
     /// </summary>
     public void EndEarlierCallsTo(string primary)
     {
@@ -113,8 +113,9 @@ internal sealed class NodeContext
     }
 
     /// <summary>
-    /// Returns the cancellation token for a call to a node. It is cancelled if this node stops. For a call to the
-    /// primary, it is also cancelled if that node leaves the in-sync set, or if this node selects a new relay.
+    /// Returns the cancellation token for a call to a node. The token is cancelled if this node stops. If
+    /// <paramref name="node"/> is the primary, the token is also cancelled when the primary leaves the in-sync set, or
+    /// when this node selects a new relay.
     /// </summary>
     public CancellationToken CancellationForCallsTo(string node)
     {
@@ -143,7 +144,8 @@ internal sealed class NodeContext
     }
 
     /// <summary>
-    /// True if <see cref="RecordMembers"/> has seen <paramref name="node"/> as a member, and it is not one now.
+    /// True if <see cref="RecordMembers"/> has seen <paramref name="node"/> as a member, and that node is no longer a
+    /// member.
     /// </summary>
     public bool HasLeft(string node) => _seenMembers.Contains(node) && !Transport.Members.Contains(node);
 
@@ -157,8 +159,8 @@ internal sealed class NodeContext
         }
     }
 
-    /// <summary>Ends the node, so that its next start quarantines the store.</summary>
-    /// <param name="reason">The reason, for programs.</param>
+    /// <summary>Ends the node, and makes its next start quarantine the store.</summary>
+    /// <param name="reason">The kind of reason.</param>
     /// <param name="text">The reason as a sentence without a full stop.</param>
     public void QuarantineStore(QuarantineReason reason, string text)
     {
@@ -181,8 +183,8 @@ internal sealed class NodeContext
         Delay(TimeToNextPeriod(Time.GetElapsedTime(startingTimestamp: 0), period));
 
     /// <summary>
-    /// Returns the time from <paramref name="now"/> to the next multiple of a period that is at least half a period
-    /// away.
+    /// Returns the time from <paramref name="now"/> to the next multiple of <paramref name="period"/>. If that time is
+    /// less than half a period, adds one period.
     /// </summary>
     internal static TimeSpan TimeToNextPeriod(TimeSpan now, TimeSpan period)
     {

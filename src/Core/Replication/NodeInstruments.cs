@@ -6,8 +6,8 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Replication;
 
 /// <summary>
-/// The node's counters. Each measurement has the node's name, because several nodes may run in one process. Node
-/// scheduler only.
+/// The node's counters. Each measurement is tagged with the node's name, because several nodes may run in one process.
+/// Node scheduler only.
 /// </summary>
 internal sealed class NodeInstruments
 {
@@ -16,7 +16,7 @@ internal sealed class NodeInstruments
 
     private static readonly KeyValuePair<string, object?> AcknowledgedTag = new("outcome", "acknowledged");
 
-    // The primary evaluated the write, and its answer is no: for instance, a condition failed or the quota is reached.
+    // The primary evaluated the write, and refused it: for instance, a condition failed or the quota is reached.
     private static readonly KeyValuePair<string, object?> RefusedOnEvaluationTag = new("outcome", "refused");
 
     // The primary did not accept the write for now, whatever its content: for instance, it is busy or was deposed.
@@ -37,7 +37,7 @@ internal sealed class NodeInstruments
     private readonly Counter<long>? _refusedDatagrams;
 
     /// <param name="node">The node's name.</param>
-    /// <param name="meters">Creates the meter. Without it nothing is recorded.</param>
+    /// <param name="meters">Creates the meter. If null, nothing is recorded.</param>
     public NodeInstruments(string node, IMeterFactory? meters)
     {
         _nodeTag = NodeMeters.TagOf(node);
@@ -55,6 +55,8 @@ internal sealed class NodeInstruments
             "Entries received while syncing as a learner: in a full sync, or as changes."
         );
         _misses = Counter("diststore.reads.missed", "{read}", "Reads that were not answered from what the node holds.");
+
+        // In the names of metrics, a who-has query is called a question.
         _queriesSent = Counter("diststore.questions.sent", "{question}", "Who-has queries sent.");
         _queriesAnswered = Counter("diststore.questions.answered", "{question}", "Who-has queries that were answered.");
         _queriesTimedOut = Counter("diststore.questions.timedout", "{question}", "Who-has queries that timed out.");
@@ -70,7 +72,7 @@ internal sealed class NodeInstruments
         );
     }
 
-    /// <summary>The meter; null if nothing is recorded. The factory owns it.</summary>
+    /// <summary>The meter; null if nothing is recorded. The <see cref="IMeterFactory"/> disposes of it.</summary>
     public Meter? Meter { get; }
 
     public void BatchOrdered() => _batches?.Add(1, _nodeTag);
@@ -89,7 +91,9 @@ internal sealed class NodeInstruments
 
     public void QuerySent() => _queriesSent?.Add(1, _nodeTag);
 
-    /// <summary>Counts one datagram that answers a who-has query. A query can get several, also late ones.</summary>
+    /// <summary>
+    /// Counts one datagram that answers a who-has query. One query can get several answers, and late answers count too.
+    /// </summary>
     public void AnswerReceived() => _answerDatagrams?.Add(1, _nodeTag);
 
     /// <summary>Counts a who-has query that was answered in time.</summary>

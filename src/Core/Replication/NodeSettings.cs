@@ -34,31 +34,32 @@ public sealed record NodeSettings
     /// </summary>
     public TimeSpan SyncRetention { get; init; } = TimeSpan.FromHours(6);
 
-    /// <summary>The minimum time that idempotency records are kept. It starts again when the primary changes.</summary>
+    /// <summary>The minimum time that idempotency records are kept. A new primary counts it from zero again.</summary>
     public TimeSpan IdempotencyRetention { get; init; } = TimeSpan.FromMinutes(10);
 
     /// <summary>
     /// The retention time of short-lived idempotency records: the longest time for which a client repeats such a
-    /// request (<see cref="IdempotencyToken.MaxShortLifetime"/>), plus 15 seconds. The margin is needed because a
-    /// request carries a committed position that can be that much older than its first attempt. The primary refuses the
-    /// request as outdated once records after that position have expired.
+    /// request (<see cref="IdempotencyToken.MaxShortLifetime"/>), plus 15 seconds. The extra time is needed because the
+    /// committed position in a request (<see cref="IdempotencyToken.Position"/>) can be up to 15 seconds older than the
+    /// first attempt. Once records after that position have expired, the primary refuses the request as outdated.
     /// </summary>
     internal TimeSpan ShortIdempotencyRetention { get; init; } =
         IdempotencyToken.MaxShortLifetime + TimeSpan.FromSeconds(15);
 
     /// <summary>
     /// The maximum size of the short-lived idempotency records, including expired ones that are not purged yet. A new
-    /// primary restarts their retention time, so a record may stay twice as long: 90 seconds. At 30,000 writes a
-    /// second, that makes 2.7 million records of 150 bytes.
+    /// primary counts the retention time from zero again, so a record may stay for two retention times, or 90 seconds.
+    /// The default has room for 90 seconds of 30,000 writes a second: 2.7 million records of 150 bytes.
     /// </summary>
     internal long ShortIdempotencyMaxBytes { get; init; } = 512L << 20;
 
-    /// <summary>The timeout of a call to another node. A master that exceeds it counts as lost.</summary>
+    /// <summary>The timeout of a call to another node. A master that does not reply in time counts as lost.</summary>
     public TimeSpan ReplyTimeout { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The time after which a primary reports that it accepts no writes, if it is still waiting to commit a batch or to
-    /// verify that it is the primary. A stopping master also waits this long for nodes that do not answer.
+    /// The longest time that a primary may need to commit a batch, or to verify that it is the primary. After this
+    /// time, the primary reports that it accepts no writes. A stopping master also waits this long for nodes that do
+    /// not answer.
     /// </summary>
     internal TimeSpan StallLimit => 2 * ReplyTimeout;
 
@@ -78,9 +79,9 @@ public sealed record NodeSettings
     public TimeSpan MaxStaleness { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The time for which the primary relies on a node's report that it has no local-only entries. It is
-    /// <see cref="MaxStaleness"/>, but at most one second, because a put of such an entry may have to wait until the
-    /// report has run out.
+    /// The time for which the primary relies on a node's report that it has no local-only entries. Equals
+    /// <see cref="MaxStaleness"/>, but is at most one second, because a put of a local-only entry may have to wait
+    /// until no reader relies on the report.
     /// </summary>
     internal TimeSpan LocalOnlyBound => MaxStaleness < MaxLocalOnlyBound ? MaxStaleness : MaxLocalOnlyBound;
 
@@ -89,7 +90,9 @@ public sealed record NodeSettings
     /// <summary>The duration of the restart reservation for a master that stopped gracefully.</summary>
     public TimeSpan RestartGrace { get; init; }
 
-    /// <summary>Evaluates commands while this node is the primary. Without it, runs of commands are refused.</summary>
+    /// <summary>
+    /// Evaluates Redis commands while this node is the primary. If null, runs of commands are refused.
+    /// </summary>
     public ICommandEvaluator? Commands { get; init; }
 
     /// <summary>The URL of the node's HTTP API, for operators.</summary>

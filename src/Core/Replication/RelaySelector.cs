@@ -9,15 +9,15 @@ internal sealed record Relay(string Name, string Primary);
 
 /// <summary>
 /// Selects a <see cref="Relay"/> while this node does not reach the primary, but another node does.
-/// <see cref="NodeContext.Peer"/> then sends every call for the primary through it. Node scheduler only.
+/// <see cref="NodeContext.Peer"/> then sends every call for the primary through the relay. Node scheduler only.
 /// </summary>
 internal sealed class RelaySelector(NodeContext context, ViewTracker views)
 {
-    // The maximum number of nodes that one round tries as the relay. Later rounds try the others.
+    // The maximum number of nodes that one round tries as the relay. Later rounds try other nodes.
     private const int MaxCandidates = 3;
 
-    // The node gives up a working relay only after this many direct replies in a row. Otherwise it would return again
-    // and again to a link that loses most packets.
+    // The node gives up a working relay only after this many direct replies in a row. Otherwise the node would return
+    // again and again to a link that loses most packets.
     private const int RoundsBeforeDirect = 3;
 
     private static readonly TimeSpan RoundPause = TimeSpan.FromMilliseconds(250);
@@ -58,7 +58,7 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
             return;
         }
 
-        // The direct ping and those through the candidates start together. Otherwise a primary that pauses briefly
+        // The direct ping and the pings through the candidates start together. Otherwise a primary that pauses briefly
         // could miss the direct ping and answer a later relayed one, and the direct link would seem to be cut.
         Task<PingReply?> directPing = PingAsync(primary, transport => transport.Peer(primary));
         string[] candidates = NextCandidates(primary);
@@ -75,7 +75,7 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
 
         if (hasDirectReply)
         {
-            // The present relay is the first candidate, so it equals workingRelay exactly if it still works.
+            // NextCandidates puts the present relay first. So if that relay still works, it is workingRelay.
             bool keepsRelay = workingRelay == context.Relay?.Name && _directRounds < RoundsBeforeDirect;
             if (context.Relay is not null && !keepsRelay)
             {

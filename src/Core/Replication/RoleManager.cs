@@ -9,8 +9,8 @@ using Diststore.Core.Replication.Secondary;
 namespace Diststore.Core.Replication;
 
 /// <summary>
-/// Holds this node's view, its role in that view, the work of that role, and the source of its reads. Node scheduler
-/// only, except for members that are marked as thread-safe.
+/// Makes this node take its role in each new view: starts and ends the work of the primary or the learner, and chooses
+/// the source of the node's reads. Node scheduler only, except for members that are marked as thread-safe.
 /// </summary>
 internal sealed class RoleManager
 {
@@ -21,8 +21,8 @@ internal sealed class RoleManager
     private bool _hasStopped;
     private FreshnessTimestamp _enteredAt; // when this node began to act in its view
 
-    // The failed primary that this node replaces, with the last time at which it is known to have been alive. Set until
-    // this node is ready as the primary, which then logs how long writes have waited.
+    // The failed primary that this node replaces, with the last time at which that primary was known to be alive.
+    // OnPrimaryReady uses this to log how long writes have waited, and then clears it.
     private (string Name, FreshnessTimestamp AliveAt)? _lostPrimary;
 
     /// <param name="context">The node's services.</param>
@@ -89,7 +89,9 @@ internal sealed class RoleManager
 
     private static bool IsInSyncMaster(NodeRole role) => role is NodeRole.Primary or NodeRole.Secondary;
 
-    /// <summary>Serves reads as the primary, after it has applied the whole log that it took over.</summary>
+    /// <summary>
+    /// Begins to serve reads as the primary. Called when this node has applied the whole log that it took over.
+    /// </summary>
     public void OnPrimaryReady()
     {
         if (_lostPrimary is { } lost)
@@ -103,7 +105,7 @@ internal sealed class RoleManager
         UpdateReadSource(_readSource.CurrentAsOf);
     }
 
-    /// <summary>Records that this master's data was current at that time.</summary>
+    /// <summary>Records that this master's data was current at <paramref name="timestamp"/>.</summary>
     public void SetFreshAsOf(FreshnessTimestamp timestamp, PrimaryClockEstimate? clock = null)
     {
         if (timestamp.IsLaterThan(_readSource.CurrentAsOf))
@@ -113,9 +115,9 @@ internal sealed class RoleManager
     }
 
     /// <summary>
-    /// Makes the data of this primary count as current only as of now, so that later reads need a verification again.
-    /// It is called when another master becomes the required acknowledger. Until then no node could replace this
-    /// primary, so its data counted as always current.
+    /// Ends the state in which this primary's data counts as always current. That state holds while no other node can
+    /// replace the primary, so it ends when another master becomes the required acknowledger. The data then counts as
+    /// current as of now, and later reads need a verification again.
     /// </summary>
     public void StartAgingData()
     {
@@ -147,8 +149,8 @@ internal sealed class RoleManager
     }
 
     /// <summary>
-    /// Adds an applied batch to the recent changes. A learner does not, because it still serves copies, whose changes
-    /// come from invalidations.
+    /// Adds an applied batch to the recent changes. Does nothing on a learner. A learner still serves copies, so its
+    /// recent changes come from <see cref="OnInvalidations"/>.
     /// </summary>
     public void OnApplied(Batch batch)
     {
@@ -160,8 +162,8 @@ internal sealed class RoleManager
     }
 
     /// <summary>
-    /// Makes <see cref="Changes"/> reach <paramref name="applied"/>. If they end before it, the changes in between are
-    /// unknown. So they are cleared, and begin again at the store's applied position.
+    /// Clears <see cref="Changes"/> if it ends before <paramref name="applied"/>, because the changes in the gap are
+    /// unknown. <see cref="Changes"/> then begins again at the store's applied position.
     /// </summary>
     public void ResetChangesIfBehind(LogPosition applied)
     {
@@ -171,7 +173,7 @@ internal sealed class RoleManager
         }
     }
 
-    /// <summary>Stops serving reads and ends the primary's work, so that its callers get an answer.</summary>
+    /// <summary>Stops serving reads and ends the primary's work, so that waiting requests get an answer.</summary>
     public void Stop()
     {
         _hasStopped = true;
@@ -207,7 +209,7 @@ internal sealed class RoleManager
 
         if (isNewHistory || IsInSyncMaster(formerRole) != IsInSyncMaster(role))
         {
-            // Drop the copies before the new source serves reads.
+            // Drop the copies first, so that no read finds an old copy after UpdateReadSource.
             Copies.Clear();
             Changes.Reset(view.History, _context.Store.State.Applied);
             UpdateReadSource(FreshnessTimestamp.Never);
@@ -263,7 +265,7 @@ internal sealed class RoleManager
         }
     }
 
-    // The clock parameter is an estimate of the primary's clock. If it is omitted, the former estimate is dropped on
+    // `clock` is an estimate of the primary's clock. If a caller omits the argument, the former estimate is dropped on
     // purpose, because an estimate is valid only in the view in which it was received.
     private void UpdateReadSource(FreshnessTimestamp currentAsOf, PrimaryClockEstimate? clock = null) =>
         _readSource = new ReadSource(ChooseReadSourceKind(), Views.Active?.History ?? Guid.Empty, currentAsOf, clock);

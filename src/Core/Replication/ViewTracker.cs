@@ -23,7 +23,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
         private set => _newest = value;
     }
 
-    /// <summary>The view that this node acts in. Its store has persisted it.</summary>
+    /// <summary>The view that this node acts in. The node's store has persisted this view.</summary>
     public MasterView? Active
     {
         get => _active;
@@ -31,13 +31,13 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
     }
 
     /// <summary>
-    /// A newer view of another history, which this node does not adopt: its store may hold acknowledged writes that the
-    /// other history lacks. An operator has to decide.
+    /// A newer view of another history, which this node does not adopt, because the node's store may hold acknowledged
+    /// writes that the other history lacks. An operator has to decide.
     /// </summary>
     public MasterView? ConflictingView => _conflictingView;
 
     /// <summary>
-    /// This node's role in the view that it acts in. Without a view, it is not a master and only keeps copies.
+    /// This node's role in the view that it acts in. Without a view, the node is not a master and only keeps copies.
     /// </summary>
     public NodeRole Role => Active?.RoleOf(context.Self) ?? NodeRole.Copies;
 
@@ -58,8 +58,8 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
     {
         if (ClusterIdentity.Differ(context.Store.State.ClusterIdentity, view.ClusterIdentity))
         {
-            // The view belongs to another cluster, so a foreign node may have sent it, and it is ignored. If the
-            // registry itself stores a view of another cluster, ClusterObserver handles that.
+            // Ignore a view of another cluster, because a foreign node may have sent it. ClusterObserver handles the
+            // case that the registry itself stores a view of another cluster.
             return;
         }
 
@@ -68,9 +68,9 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
             return;
         }
 
-        // After a start, Newest is null until this node adopts the view that its store remembers. A view that is
-        // announced before then is compared with the remembered one. An equal epoch passes, so that the remembered view
-        // can be adopted.
+        // After a start, Newest is null until this node adopts the view that its store remembers. Until then, the
+        // remembered view serves for the comparison. The comparison below is < and not <=, so that the remembered view
+        // itself can be adopted.
         MasterView? known = Newest ?? context.Store.State.View;
         if (view.Epoch < known?.Epoch)
         {
@@ -96,7 +96,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
         context.RunInBackground(_adopting);
     }
 
-    /// <summary>Adopts a view and waits until this node acts in it or in a newer one.</summary>
+    /// <summary>Adopts a view and waits until this node acts in that view or a newer one.</summary>
     public async Task AdoptAndWaitAsync(MasterView view)
     {
         Adopt(view);

@@ -7,15 +7,15 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Storage;
 
 /// <summary>
-/// Hashes live entries for <see cref="StoreState.Digest"/>. The disk store and the memory store both use it, so that
-/// equal data has equal digests. A live entry is one that is not a tombstone.
+/// Hashes live entries for <see cref="StoreState.Digest"/>. The disk store and the memory store both use this class, so
+/// that equal data has equal digests. A live entry is one that is not a tombstone.
 /// </summary>
 public static class EntryHash
 {
     private const int MaxStackBytes = 256;
 
     /// <summary>Hashes an entry that is not a tombstone.</summary>
-    /// <param name="key">Its key in UTF-8.</param>
+    /// <param name="key">The entry's key in UTF-8.</param>
     /// <param name="entry">The entry.</param>
     public static long Of(ReadOnlySpan<byte> key, Entry entry)
     {

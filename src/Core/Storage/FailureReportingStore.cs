@@ -9,7 +9,7 @@ namespace Diststore.Core.Storage;
 
 /// <summary>
 /// Wraps a store, and reports its disk failures to the node as well as to the caller. Otherwise the node would not
-/// notice them, because callers treat exceptions like lost calls.
+/// notice the failures, because callers treat exceptions like lost calls.
 /// </summary>
 /// <param name="inner">The store.</param>
 /// <param name="onReadFailed">Called after a failed read, on any thread.</param>

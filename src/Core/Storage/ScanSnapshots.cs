@@ -9,7 +9,9 @@ namespace Diststore.Core.Storage;
 internal sealed class ScanSnapshots<T>(TimeProvider time, Action<T> release) : IDisposable
     where T : class
 {
-    /// <summary>The maximum number of idle snapshots. A further one replaces the one that was idle longest.</summary>
+    /// <summary>
+    /// The maximum number of idle snapshots. At this limit, a new snapshot replaces the snapshot that was idle longest.
+    /// </summary>
     public const int MaxCount = 32;
 
     /// <summary>The time for which a snapshot waits for the next page.</summary>
@@ -19,7 +21,8 @@ internal sealed class ScanSnapshots<T>(TimeProvider time, Action<T> release) : I
     private readonly List<IdleSnapshot> _idle = []; // the oldest first; guarded by `_lock`
 
     /// <summary>
-    /// Reads a page from the snapshot with this id, or a new one. Keeps the snapshot if more pages follow.
+    /// Reads a page from the snapshot with this id, or from a new snapshot if none has the id. Keeps the snapshot if
+    /// more pages follow.
     /// </summary>
     public HeadPage Read(Guid id, Func<T> create, Func<T, HeadPage> read)
     {

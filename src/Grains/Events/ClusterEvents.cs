@@ -11,14 +11,14 @@ namespace Diststore.Grains.Events;
 
 /// <summary>
 /// Shares the events of all nodes. A node sends its new events to the others. A sent event may be lost, so a node also
-/// asks the others for their events: after it has started, and whenever a client reads the events. Thread-safe.
+/// asks the others for their events: after the node has started, and whenever a client reads the events. Thread-safe.
 /// </summary>
 internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
 {
     // The minimum time between two reads of the other nodes' events.
     private static readonly TimeSpan ReadPeriod = TimeSpan.FromSeconds(1);
 
-    // The minimum time between two calls to each node with new events.
+    // The minimum time between two sendings of new events.
     private static readonly TimeSpan SendPeriod = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromMilliseconds(500);
 
@@ -29,12 +29,12 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     private readonly ILogger _logger;
     private readonly SharedResult<bool> _sharedReadOfOthers; // the result is true if all other nodes replied
 
-    // The last page that was read from each node, without its events. A page names that node's event log and the
-    // revision through which it goes, so the next read continues there.
+    // The last page that was read from each node, without its events. The next read continues after the page's Log (the
+    // id of the node's event log) and Through (a revision of that event log).
     private readonly ConcurrentDictionary<string, EventPage> _lastPageByNode = new(StringComparer.Ordinal);
 
-    // The last page that this node has sent, without its events. It needs no lock: StopAsync sends only after the send
-    // loop has ended.
+    // The last page that this node has sent, without its events. This field needs no lock, because StopAsync sends only
+    // after the send loop has ended.
     private EventPage _lastSentPage = EventPage.None;
 
     /// <param name="log">The events that this node knows.</param>
@@ -123,8 +123,8 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     {
         while (true)
         {
-            // Taken before the sending, so that an event that is recorded during the sending or the pause ends the
-            // wait.
+            // NextRecorded is read first. So the task also completes for an event that is recorded during the sending
+            // or the delay.
             Task next = _eventLog.NextRecorded;
             await SendNewEventsAsync();
             await Task.Delay(SendPeriod, _time, stopping);
@@ -163,8 +163,8 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
         }
     }
 
-    // Returns false if the node does not reply in time. The missed events are not lost: the next read of the other
-    // nodes' events, by this node or by that one, fetches them.
+    // Returns false if the node does not reply in time. No event is lost by a failed call, because the node that has
+    // missed the event fetches it in its next ReadOthersAsync.
     private async Task<bool> TryCallAsync(string node, Func<IPeerGrain, Task> call)
     {
         try

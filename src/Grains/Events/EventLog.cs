@@ -5,14 +5,14 @@ using Diststore.Core.Model.Monitoring;
 namespace Diststore.Grains.Events;
 
 /// <summary>
-/// The latest events that a node knows, in memory: its own ones and those of other nodes. It can be kept while the node
-/// restarts within its process. Thread-safe.
+/// The latest events that a node knows, in memory: its own events and those of other nodes. When the node restarts
+/// within its process, the new node can use the same event log. Thread-safe.
 /// </summary>
 public sealed class EventLog
 {
     /// <summary>
-    /// The number of events of one kind that a node records in a minute. Further ones are not kept here; they appear
-    /// only in the text log of the process.
+    /// Limits the events of one kind that a node records in a minute. Further events appear only in the text log of the
+    /// process.
     /// </summary>
     public const int MaxPerMinute = 30;
 
@@ -70,8 +70,8 @@ public sealed class EventLog
                 return;
             }
 
-            // If several nodes can record the same event, the draft has an id that is the same on all of them. If every
-            // node records it itself (IsSeenByAll), it need not be sent to the others.
+            // SharedId is set if several nodes can record the same event, and is the same on all of them. IsSeenByAll
+            // means that every node records the event itself, so the event need not be sent.
             string id = draft.SharedId ?? NextEventId();
             StoreIfNewOrEarlier(draft.ToEvent(id, _time.GetUtcNow(), Node), isToSend: !draft.IsSeenByAll);
             DropEventsBeyondLimit();
@@ -125,13 +125,13 @@ public sealed class EventLog
 
     /// <summary>Returns the events that a reader has not yet read.</summary>
     /// <param name="log">
-    /// The id of the event log that the reader read last. Each start of this process has a new id. If it is not the
-    /// current one, the reader gets all events.
+    /// The id of the event log that the reader read last. Each start of this process creates an event log with a new
+    /// id. With an earlier id, the reader gets all events.
     /// </param>
     /// <param name="after">The revision through which the reader has read that event log.</param>
     /// <param name="onlyToSend">
-    /// True to return only the events that this node must send: its own ones that the other nodes do not record
-    /// themselves.
+    /// True to return only the events that this node must send to the others: its own events, except for those that
+    /// every node records itself.
     /// </param>
     internal EventPage Read(Guid log, long after, bool onlyToSend = false)
     {
@@ -182,8 +182,8 @@ public sealed class EventLog
         _events[clusterEvent.Id] = new StoredEvent(clusterEvent, _revision, isToSend);
     }
 
-    // Drops the oldest event of the most frequent kind, until the limit is met. So a flood of one kind, such as refused
-    // connections, does not displace rare events, such as elections.
+    // Drops the oldest event of the most frequent kind, until at most MaxEvents remain. So a flood of one kind, such as
+    // refused connections, does not displace rare events, such as elections.
     private void DropEventsBeyondLimit()
     {
         if (_events.Count <= IClusterEvents.MaxEvents)

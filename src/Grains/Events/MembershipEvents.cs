@@ -17,8 +17,8 @@ internal sealed partial class MembershipEvents(
 {
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        // Only changes against these statuses are reported, so the nodes that joined earlier are not. This node is left
-        // out, so that its own join counts as a change.
+        // Starts with the current statuses, so that nodes that joined earlier cause no event. This node is left out, so
+        // that its own join does cause an event.
         Dictionary<SiloAddress, SiloStatus> statusBySilo = membership
             .CurrentSnapshot.Members.Values.Where(member => !member.SiloAddress.Equals(local.SiloAddress))
             .ToDictionary(static member => member.SiloAddress, static member => member.Status);
@@ -38,12 +38,12 @@ internal sealed partial class MembershipEvents(
         }
     }
 
-    // A silo that stops in an orderly way has the status ShuttingDown first. One that becomes Dead without that status
-    // is lost. For a silo that was unknown, before is the default value, None.
-    private void OnStatus(ClusterMember member, SiloStatus before)
+    // A silo that stops in an orderly way has the status ShuttingDown first. A silo that becomes Dead without that
+    // status is lost. For a silo that was not known yet, previousStatus is SiloStatus.None.
+    private void OnStatus(ClusterMember member, SiloStatus previousStatus)
     {
         string silo = member.SiloAddress.ToParsableString();
-        switch (before, member.Status)
+        switch (previousStatus, member.Status)
         {
             case (not SiloStatus.Active, SiloStatus.Active):
                 LogJoined(member.Name, silo);

@@ -111,8 +111,8 @@ public static class DiststoreGrainsExtensions
             options.DefunctSiloExpiration = TimeSpan.FromHours(1);
             options.DefunctSiloCleanupPeriod = TimeSpan.FromMinutes(10);
 
-            // Orleans evicts a silo that has been joining for five minutes, and takes the start from that silo's clock.
-            // So it would evict a joining silo at once if its clock is five minutes behind.
+            // By default Orleans evicts a silo that has been joining for five minutes. The start time comes from the
+            // joining silo's clock, so a silo whose clock is five minutes behind would be evicted at once.
             options.EvictWhenMaxJoinAttemptTimeExceeded = false;
         });
 }

@@ -9,7 +9,7 @@ namespace Diststore.Grains.Hosting;
 internal static class OrleansIdleTuning
 {
     /// <summary>
-    /// The period at which a silo publishes its load. Only placement by load needs it, which is not used here.
+    /// The period at which a silo publishes its load. It can be long, because Diststore places no grain by load.
     /// </summary>
     private static readonly TimeSpan LoadPeriod = TimeSpan.FromMinutes(10);
 
@@ -22,7 +22,8 @@ internal static class OrleansIdleTuning
     }
 
     /// <summary>
-    /// Replaces a provider that reads runtime counters each second. Only load shedding and placement by load need them.
+    /// Replaces the provider of Orleans, which reads runtime counters each second. Only load shedding and placement by
+    /// load need these counters, and Diststore uses neither.
     /// </summary>
     private sealed class NoStatistics : IEnvironmentStatisticsProvider
     {

@@ -5,12 +5,12 @@ namespace Diststore.Grains.Hosting;
 /// <summary>Extends the traces of requests to the calls between nodes.</summary>
 public static class RequestTracing
 {
-    /// <summary>Sends the context of a trace with each call, and adds a span for it at both nodes.</summary>
+    /// <summary>Sends the trace context with each grain call, and adds a span for the call at both nodes.</summary>
     public static ISiloBuilder AddRequestTracing(this ISiloBuilder builder) =>
         builder.AddOutgoingGrainCallFilter<BackgroundCallFilter>().AddActivityPropagation();
 
-    // A request can start loops that run until the node stops, and they inherit its trace. Once the request's activity
-    // has stopped, this filter detaches their calls from that trace.
+    // A request can start loops that run until the node stops. These loops inherit the request's trace. Once the
+    // request's Activity has stopped, this filter detaches the calls of the loops from that trace.
     private sealed class BackgroundCallFilter : IOutgoingGrainCallFilter
     {
         public Task Invoke(IOutgoingGrainCallContext context)

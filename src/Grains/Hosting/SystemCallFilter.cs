@@ -2,10 +2,11 @@ namespace Diststore.Grains.Hosting;
 
 /// <summary>Ends a call between Orleans' own components as soon as its caller cancels it.</summary>
 /// <remarks>
-/// A node must learn whether a cancelled write was done, so it sets <c>WaitForCancellationAcknowledgement</c>: a
-/// cancelled call still waits for its reply. That option applies to all calls, including those by which one silo probes
-/// another for a third (an indirect probe). A paused or powered-off silo never replies. Without this filter such a
-/// probe would have no result, so Orleans would never declare that silo dead.
+/// <see cref="DiststoreGrainsExtensions"/> sets the Orleans option <c>WaitForCancellationAcknowledgement</c>, because a
+/// node must learn whether a cancelled write was done. With this option, every cancelled call still waits for its
+/// reply. That includes the indirect probes of Orleans, in which one silo asks another to probe a suspected silo. A
+/// paused or powered-off silo never replies. Without this filter the probe would have no result, and Orleans would
+/// never declare the suspected silo dead.
 /// </remarks>
 internal sealed class SystemCallFilter : IOutgoingGrainCallFilter
 {

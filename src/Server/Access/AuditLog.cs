@@ -6,20 +6,20 @@ namespace Diststore.Server.Access;
 
 /// <summary>
 /// Logs refused requests and administrative requests. If <paramref name="includesWrites"/> is true, also logs each
-/// written key. A line names a bearer token only by its owner. It contains neither the token itself nor stored values.
+/// written key. A line has the name of a bearer token's owner, but never the token itself or a stored value.
 /// </summary>
 internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, ILoggerFactory loggers)
 {
-    /// <summary>The category of all lines.</summary>
+    /// <summary>The logger category of all audit lines.</summary>
     public const string Category = "Diststore.Audit";
 
-    /// <summary>Stands for a missing token, route or key.</summary>
+    /// <summary>The text that a line shows if the request has no bearer token, no route or no key.</summary>
     public const string None = "-";
 
     private static readonly TimeSpan RefusalPeriod = TimeSpan.FromSeconds(1);
 
     private readonly ILogger _logger = loggers.CreateLogger(Category);
-    private readonly RefusalLimit _refusals = new(time, RefusalPeriod);
+    private readonly RefusalLimit _refusalLines = new(time, RefusalPeriod);
 
     /// <summary>True if each written key is logged.</summary>
     public bool IncludesWrites => includesWrites;
@@ -50,24 +50,24 @@ internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, I
                 LogServed(tokenName, address, method, route, key, outcome);
             }
         }
-        else if (_refusals.TryAdmit(address, out int suppressed))
+        else if (_refusalLines.TryAdmit(address, out int suppressed))
         {
             LogRefused(tokenName, address, method, route, keys.Count > 0 ? keys[0] : None, outcome, suppressed);
         }
         else if (suppressed == 0)
         {
-            // This refusal is the first one that is suppressed since the last line for this address. So start the
-            // delayed line that reports how many were suppressed.
+            // This refusal is not logged, and "suppressed" counts only the unlogged refusals before it. So it is the
+            // first suppressed one since the last line for this address. Schedule the line with their number.
             _ = LogSuppressedAsync(address);
         }
     }
 
-    // Logs the number of suppressed refusals after one period. The line of the address's next refusal would report that
-    // number too, but the address may never be refused again.
+    // Waits for RefusalPeriod, then logs the number of suppressed refusals. LogRefused would report the number with the
+    // next refusal of this address, but there may be no next refusal.
     private async Task LogSuppressedAsync(IPAddress address)
     {
         await Task.Delay(RefusalPeriod, time);
-        int suppressed = _refusals.TakeSuppressed(address);
+        int suppressed = _refusalLines.TakeSuppressed(address);
         if (suppressed > 0)
         {
             LogSuppressed(address, suppressed);

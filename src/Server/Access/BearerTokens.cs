@@ -6,9 +6,9 @@ using Microsoft.Extensions.Primitives;
 namespace Diststore.Server.Access;
 
 /// <summary>
-/// Bearer tokens (RFC 6750) and their owners. The <i>hash</i> of a token is its SHA-256, as a tokens file has it. Its
-/// <i>digest</i> is an HMAC of that hash with a random secret of this process. Owners are looked up by the digest, so
-/// the time of a look-up reveals nothing about the tokens.
+/// Bearer tokens (RFC 6750) and their owners. The <i>hash</i> of a token is its SHA-256, which a tokens file stores
+/// instead of the token. The <i>digest</i> of a token is an HMAC of its hash, keyed with a random secret of this
+/// process. Owners are looked up by digest, so the duration of a look-up reveals nothing about the tokens.
 /// </summary>
 internal sealed class BearerTokens
 {
@@ -33,7 +33,8 @@ internal sealed class BearerTokens
 
     /// <summary>
     /// Creates the tokens of a file. A token whose line has not changed keeps its <see cref="TokenPrincipal"/> object
-    /// from <paramref name="previous"/>. So <see cref="RevokeAllBut"/> does not revoke it.
+    /// from <paramref name="previous"/>. <see cref="RevokeAllBut"/> compares these objects, and so does not revoke such
+    /// a token.
     /// </summary>
     public BearerTokens(IEnumerable<TokenLine> lines, BearerTokens previous)
     {
@@ -52,7 +53,10 @@ internal sealed class BearerTokens
 
     public int Count => _ownersByDigest.Count;
 
-    /// <summary>Returns the digest of a request's token, valid or not; null if the header has no token.</summary>
+    /// <summary>
+    /// Returns the digest of the token in an <c>Authorization</c> header, whether the token is known or not; null if
+    /// the header has no bearer token.
+    /// </summary>
     public static UInt128? DigestOf(StringValues authorization)
     {
         string? header = authorization.Count == 1 ? authorization[0] : null;
@@ -69,7 +73,8 @@ internal sealed class BearerTokens
     public TokenPrincipal? Find(UInt128 digest) => _ownersByDigest.GetValueOrDefault(digest);
 
     /// <summary>
-    /// Revokes the tokens that <paramref name="next"/> lacks, or has with another name, role or prefix.
+    /// Revokes each token of this instance, unless <paramref name="next"/> has the same token with the same name, role
+    /// and key prefix.
     /// </summary>
     public void RevokeAllBut(BearerTokens next)
     {

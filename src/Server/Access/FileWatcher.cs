@@ -13,7 +13,7 @@ internal sealed partial class FileWatcher(TimeProvider time, ILogger<FileWatcher
 
     private readonly List<ITimer> _timers = [];
 
-    /// <summary>Starts to watch files. Call it while the host is being built.</summary>
+    /// <summary>Starts to watch files. Call this method while the host is being built.</summary>
     public void Add(WatchedFiles files)
     {
         string loggedVersion = files.Version;
@@ -42,7 +42,8 @@ internal sealed partial class FileWatcher(TimeProvider time, ILogger<FileWatcher
 
             loggedWarnings = warnings;
 
-            // Start the timer again only now. Otherwise a hanging disk would block more and more threads.
+            // The timer fires once, and is restarted after each check. With a periodic timer, a hanging disk would
+            // block one more thread in each period.
             timer.Change(Period, Timeout.InfiniteTimeSpan);
         }
     }

@@ -1,8 +1,8 @@
 namespace Diststore.Server.Access;
 
 /// <summary>
-/// Reads small files with settings or secrets. An error message is a clause like "which is empty", which the caller
-/// appends to "SETTING names FILE, ".
+/// Reads small files with settings or secrets. An error message is a relative clause, such as "which is empty". The
+/// caller appends the clause to "SETTING names FILE, ".
 /// </summary>
 public static class SmallFile
 {
@@ -12,7 +12,9 @@ public static class SmallFile
     /// <summary>Reads a file. Returns the error message, or <see langword="null"/>.</summary>
     /// <param name="path">The file.</param>
     /// <param name="maxBytes">The maximum length of the file.</param>
-    /// <param name="content">Receives the content; at least one byte longer than <paramref name="maxBytes"/>.</param>
+    /// <param name="content">
+    /// Receives the content. This buffer must be at least one byte longer than <paramref name="maxBytes"/>.
+    /// </param>
     /// <param name="length">The length of the content.</param>
     /// <param name="isExposed">
     /// True if all users can read the file, or if a user who is not its owner can change it. Always false on Windows.
@@ -57,7 +59,7 @@ public static class SmallFile
         }
     }
 
-    /// <summary>Returns the warning for an exposed file with a secret.</summary>
+    /// <summary>Returns the warning for a file with a secret that other users can read or change.</summary>
     public static string Warning(string setting, string path) =>
         $"{setting} names {path}, which other users can read or change. Run chmod 640 on it.";
 }

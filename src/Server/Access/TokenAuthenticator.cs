@@ -16,11 +16,14 @@ internal sealed class TokenAuthenticator(IReadOnlyList<string> adminTokens, Toke
     public bool AllowsEveryRequest => _isOpen;
 
     /// <summary>
-    /// Returns whether an <c>Authorization</c> header has the token of an administrator, or none is needed.
+    /// Returns true if an <c>Authorization</c> header has the token of an administrator. Also returns true if no tokens
+    /// are configured.
     /// </summary>
     public bool IsAdmin(string? authorization) => _isOpen || Find(authorization)?.Role == TokenRole.Admin;
 
-    /// <summary>Returns the owner of the token in an <c>Authorization</c> header; null if it is not valid.</summary>
+    /// <summary>
+    /// Returns the owner of the token in an <c>Authorization</c> header; null if the header has no known token.
+    /// </summary>
     public TokenPrincipal? Find(StringValues authorization)
     {
         if (BearerTokens.DigestOf(authorization) is not { } digest)

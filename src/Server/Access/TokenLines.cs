@@ -20,7 +20,10 @@ internal static class TokenLines
     // A script that hashes an unset variable by mistake writes this hash.
     private static readonly byte[] EmptyTokenHash = SHA256.HashData([]);
 
-    /// <summary>Parses a file. Returns the first error as a clause that follows the file's name, or null.</summary>
+    /// <summary>
+    /// Parses the text of a file. Returns null if the text is valid. Otherwise returns the first error as a relative
+    /// clause, such as "which has no token", for <c>WatchedFiles.Invalid</c>.
+    /// </summary>
     public static string? Parse(string text, out List<TokenLine> tokens)
     {
         tokens = [];
@@ -113,7 +116,7 @@ internal static class TokenLines
             _ => null,
         };
 
-    // Returns null if the prefix is invalid.
+    // Decodes a percent-encoded key prefix. Returns null if it is invalid.
     private static string? ParsePrefix(string encoded)
     {
         if (!HeaderText.IsVisibleAscii(encoded))

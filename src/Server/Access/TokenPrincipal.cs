@@ -5,11 +5,11 @@ using Microsoft.AspNetCore.Http.Features.Authentication;
 
 namespace Diststore.Server.Access;
 
-/// <summary>The owner of a token.</summary>
+/// <summary>The owner of a bearer token.</summary>
 /// <param name="id">
-/// Separates the idempotency keys of different owners: the token's name in the tokens file as UTF-8, or the SHA-256 of
-/// a token of the setting <c>Security:Tokens</c>.
-/// </param>
+/// Identifies the owner, so that the idempotency keys of different owners cannot collide. For a token of the tokens
+/// file, the id is the token's name as UTF-8. For a token of the setting <c>Security:Tokens</c>, the id is the token's
+/// SHA-256. </param>
 /// <param name="role">The role of the token.</param>
 /// <param name="name">The token's name for the audit log.</param>
 /// <param name="prefix">The prefix of the keys that the token can use; null for all keys.</param>
@@ -24,7 +24,7 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
     /// <summary>The name of the authentication scheme.</summary>
     public const string Scheme = "Bearer";
 
-    /// <summary>The name of all tokens of the setting <c>Security:Tokens</c>.</summary>
+    /// <summary>The <see cref="Name"/> that is shared by all tokens of the setting <c>Security:Tokens</c>.</summary>
     public const string NameOfSettingTokens = "Security:Tokens";
 
     private readonly CancellationTokenSource _revoked = new();
@@ -43,7 +43,9 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
     /// <summary>
     /// Returns the owner of a request's bearer token; null if the request has no valid token, or needs none.
     /// </summary>
-    /// <remarks><see cref="HttpContext.User"/> is avoided: it allocates an empty user if there is none.</remarks>
+    /// <remarks>
+    /// Avoids <see cref="HttpContext.User"/>, which allocates an empty user for a request without one.
+    /// </remarks>
     public static TokenPrincipal? Of(HttpContext context) =>
         context.Features.Get<IHttpAuthenticationFeature>()?.User as TokenPrincipal;
 
@@ -52,7 +54,7 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
     /// </summary>
     public static string? NameOf(HttpContext context) => Of(context)?.Name;
 
-    /// <summary>Returns an identity with a role and all lower ones.</summary>
+    /// <summary>Returns an identity that has <paramref name="role"/> and every lower role.</summary>
     private static ClaimsIdentity IdentityWith(TokenRole role)
     {
         IEnumerable<string> roles = RoleNames.All.Take((int)role + 1);

@@ -6,8 +6,9 @@ public sealed class TokensFile : WatchedFiles
     /// <summary>The maximum number of lines, including comments and empty lines.</summary>
     public const int MaxLines = 1000;
 
-    // The maximum length of the file. A line without a prefix has at most 136 characters, so MaxLines of them take
-    // 136,000 bytes. The remaining bytes are for prefixes and comments.
+    // The maximum length of the file. A line with only a name, a role and a hash has at most 136 bytes, so MaxLines
+    // such lines take 136,000 bytes. The rest is for comments, and for the key prefixes to which a line can limit its
+    // token.
     private const int MaxBytes = 200 * 1024;
 
     private readonly SettingFile _file;

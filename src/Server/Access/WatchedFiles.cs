@@ -8,26 +8,27 @@ namespace Diststore.Server.Access;
 public sealed record SettingFile(string Setting, string Path);
 
 /// <summary>
-/// Small files whose changes take effect without a restart, while a <see cref="FileWatcher"/> runs. If they are
-/// invalid, the previous content stays in use. A host that restarts within the process reuses the instance.
-/// Thread-safe.
+/// Small files whose changes take effect without a restart, while a <see cref="FileWatcher"/> runs. If the changed
+/// files are invalid, the previous content stays in use. If the host is restarted within the process, the new host uses
+/// the same instance of this class. Thread-safe.
 /// </summary>
 /// <param name="files">The files, which change together.</param>
-/// <param name="secret">The file among them that other users must not read.</param>
+/// <param name="secret">The one of <paramref name="files"/> that other users must not read.</param>
 /// <param name="maxBytes">The maximum length of each file.</param>
 public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int maxBytes)
 {
-    // A change is loaded only when it is this old, because another program could still be writing the file.
+    // Changed content is loaded only after it has stayed the same for this time, because another program could still be
+    // writing the file.
     private static readonly TimeSpan SettlingTime = TimeSpan.FromMilliseconds(500);
 
     private readonly Lock _gate = new();
     private string _lastHashOrError = ""; // the result of the last Read; guarded by _gate
     private long _unchangedSince; // the timestamp at which _lastHashOrError changed; guarded by _gate
     private volatile string _loadedHash = ""; // the hash of the content in use; written under _gate
-    private volatile string? _loadError; // why the changed files are not in use
-    private volatile bool _isSecretExposed; // other users can read or change the secret file
+    private volatile string? _loadError; // the reason why the changed files are not in use; null if there is none
+    private volatile bool _isSecretExposed; // true if other users can read or change the secret file
 
-    /// <summary>The setting of the first file. It identifies these files in logs and metrics.</summary>
+    /// <summary>The name of the first file's setting. This name stands for all the files in logs and metrics.</summary>
     public string Setting => files[0].Setting;
 
     /// <summary>True if the files have changed but are invalid, so that the previous content is in use.</summary>

@@ -10,11 +10,11 @@ internal static class ClientPorts
     public const int ResponseBufferBytes = 64 * 1024;
 
     /// <summary>
-    /// Counts the connections of a port against <c>Limits:MaxConnections</c> and in the statistics, and runs them on
-    /// the scheduler.
+    /// Counts the connections of a port against <c>Limits:MaxConnections</c> and in the statistics, and runs the
+    /// connections on the <see cref="HttpScheduler"/>.
     /// </summary>
     /// <param name="listen">The port.</param>
-    /// <param name="refusal">The bytes that a client gets at the limit.</param>
+    /// <param name="refusal">The bytes that a client gets if its connection is refused at the limit.</param>
     public static void UseLimits(this ListenOptions listen, byte[]? refusal = null)
     {
         IServiceProvider services = listen.ApplicationServices;

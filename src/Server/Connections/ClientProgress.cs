@@ -8,21 +8,22 @@ namespace Diststore.Server.Connections;
 /// <summary>
 /// Tracks whether a client reads its responses and sends its request bodies. Each HTTP/1.1 connection and each HTTP/2
 /// request has one instance as a feature. If the client reads nothing for <see cref="ReadTimeout"/>, the connection or
-/// request is aborted. Otherwise the client could hold its memory forever.
+/// request is aborted. Otherwise the client could keep the memory of its response reserved forever.
 /// </summary>
 /// <param name="time">The clock.</param>
 /// <param name="abort">Aborts the connection or the HTTP/2 request.</param>
 internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAbortedException> abort)
 {
     /// <summary>
-    /// The maximum time for which a client may read nothing. It begins when the socket's buffers and
+    /// The maximum time for which a client may read nothing. The time begins when the socket's buffers and
     /// <see cref="ClientPorts.ResponseBufferBytes"/> are full.
     /// </summary>
     public static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(60);
 
     /// <summary>
-    /// The time after which a client counts as stalled, if it reads nothing or its body lags behind
-    /// <see cref="MemoryLimiter.MinBytesPerSecond"/>. At <c>Limits:MaxConnections</c>, a new client can replace it.
+    /// The time after which a client counts as stalled, if it reads nothing or sends its body more slowly than
+    /// <see cref="MemoryLimiter.MinBytesPerSecond"/>. At <c>Limits:MaxConnections</c>, a new connection can replace the
+    /// connection of a stalled client.
     /// </summary>
     public static readonly TimeSpan ContendedStallTimeout = TimeSpan.FromSeconds(2);
 
@@ -35,7 +36,7 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
     // of the body. Written only by the code that reads the body.
     private long _bodyDueSince = NotWaiting;
 
-    /// <summary>The timestamp since which the client has stalled; null if it makes progress.</summary>
+    /// <summary>The timestamp since which the client has stalled; null if the client makes progress.</summary>
     public long? StalledSince
     {
         get
@@ -71,7 +72,10 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
         }
     }
 
-    /// <summary>Reports received bytes of the body. Bytes that arrive early give no credit for later ones.</summary>
+    /// <summary>
+    /// Reports received bytes of the body. A client that sends faster than the minimum rate earns no extra time for
+    /// later bytes.
+    /// </summary>
     public void OnBodyReceived(long bytes)
     {
         if (_bodyDueSince != NotWaiting)
@@ -86,8 +90,8 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
     public void EndBody() => Volatile.Write(ref _bodyDueSince, NotWaiting);
 
     /// <summary>
-    /// Starts a timer that aborts the connection or request after <see cref="ReadTimeout"/>, unless it is disposed
-    /// first.
+    /// Starts a timer that aborts the connection or request after <see cref="ReadTimeout"/>, unless the timer is
+    /// disposed first.
     /// </summary>
     public ITimer StartReadTimer() =>
         time.CreateTimer(

@@ -16,13 +16,13 @@ internal static class ClientSockets
     private const int IntervalSeconds = 10;
     private const int Probes = 3;
 
-    // Keepalive sends no probes while data is unacknowledged. Without this timeout, Linux would retransmit that data
-    // for 15 minutes.
+    // Keepalive sends no probes while data is unacknowledged. Without TCP_USER_TIMEOUT, Linux would retransmit that
+    // data for 15 minutes.
     private const int TcpUserTimeoutOption = 18; // the number of TCP_USER_TIMEOUT, see tcp(7)
     private const int UserTimeoutMilliseconds = (IdleSeconds + (Probes * IntervalSeconds)) * 1000;
 
-    // Without this limit, Linux would buffer megabytes for a slow client. The server would see no progress until the
-    // client had read a third of them.
+    // Without TCP_NOTSENT_LOWAT, Linux would buffer megabytes for a slow client. The server would see no progress until
+    // the client had read a third of that buffer.
     private const int TcpNotSentLowWaterOption = 25; // the number of TCP_NOTSENT_LOWAT
     private const int MaxUnsentBytes = 256 * 1024;
 

@@ -8,15 +8,15 @@ namespace Diststore.Server.Connections;
 /// <summary>
 /// Limits the number of open connections (<c>Limits:MaxConnections</c>). At the limit a new connection replaces the one
 /// that has been idle longest. If none is idle, the new connection is closed. A connection is idle if it has no running
-/// request, or if its client stalls: it does not read the response or does not send the body of any request. If tokens
-/// are required, connections without a valid one are replaced first, even busy ones. Subscribers are never idle,
-/// so they get only half of the connections. Thread-safe.
+/// request, or if its client stalls in all running requests. To stall means to stop reading the response or sending the
+/// body. If access tokens are required, connections without a valid token are replaced first, even if they are busy.
+/// Subscribers are never idle, so they may take only half of the connections. Thread-safe.
 /// </summary>
 internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider time, ILogger logger) : IDisposable
 {
     /// <summary>
-    /// The time that clients get to read their last responses when the host stops. It is only a part of the time for
-    /// the shutdown, because the node needs the rest to hand over its role.
+    /// The time that clients get to read their last responses when the host stops. The host's timeout for the shutdown
+    /// is longer, because the node also needs time to hand over its role.
     /// </summary>
     public static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(10);
 
@@ -25,8 +25,8 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
     private readonly Lock _lock = new();
     private readonly List<TrackedConnection> _open = []; // guarded by _lock
 
-    // Each limit admits one line of the log in each period. It is for all clients together, so it gets IPAddress.None
-    // instead of the client's address.
+    // Each RefusalLimit admits one log line per period and address. All clients are passed as IPAddress.None, so they
+    // share that one line.
     private readonly RefusalLimit _connectionRefusalLines = new(time, LogPeriod);
     private readonly RefusalLimit _subscriberRefusalLines = new(time, LogPeriod);
     private int _subscribers; // guarded by _lock
@@ -61,7 +61,7 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
         }
     }
 
-    /// <summary>The number of connections with a running request.</summary>
+    /// <summary>The number of connections that have a running request and whose client has not stalled.</summary>
     public int BusyCount
     {
         get
@@ -159,7 +159,7 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
         }
         else
         {
-            await connection.Transport.Output.WriteAsync(refusal); // it fits into the empty buffer, so it never waits
+            await connection.Transport.Output.WriteAsync(refusal); // never waits, because the buffer is empty
         }
     }
 
@@ -176,7 +176,7 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
                     return false;
                 }
 
-                // If the candidate has received a request meanwhile, this fails and the loop chooses again.
+                // If the candidate has received a request meanwhile, the claim fails and the loop chooses again.
                 if (candidate.TryClaimForClosing())
                 {
                     replaced = candidate;

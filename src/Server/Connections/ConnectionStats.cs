@@ -2,7 +2,9 @@ using Diststore.Core.Model.Monitoring;
 
 namespace Diststore.Server.Connections;
 
-/// <summary>The request counters of one connection. Thread-safe, because HTTP/2 serves several at once.</summary>
+/// <summary>
+/// The request counters of one connection. Thread-safe, because HTTP/2 serves several requests at once.
+/// </summary>
 internal sealed class ConnectionStats
 {
     private long _reads;
@@ -13,7 +15,8 @@ internal sealed class ConnectionStats
     private RequestCounts _collected; // the counts at the last call of Collect; guarded by the lock of RequestStats
 
     /// <summary>
-    /// The name of the last request's access token; null without one. Written under the lock of RequestStats.
+    /// The name of the last request's access token; null if that request had no token. Written under the lock of
+    /// RequestStats.
     /// </summary>
     public string? TokenName { get; set; }
 

@@ -6,8 +6,8 @@ namespace Diststore.Server.Connections;
 /// Finds the keys with the most reads in limited memory, with the algorithm Space-Saving (Metwally, Agrawal and El
 /// Abbadi, "Efficient Computation of Frequent and Top-k Elements in Data Streams", ICDT 2005). Each item has two
 /// counts: its weight decides which item is replaced, and its reads are reported. At the capacity, a new item replaces
-/// the one with the least weight and takes over that weight, but not its reads. So the reported reads are never too
-/// high. Not thread-safe.
+/// the item with the least weight. The new item inherits the weight of the replaced item, but not the reads. So the
+/// reported reads are never too high. Not thread-safe.
 /// </summary>
 /// <param name="capacity">The maximum number of items. A key with more than 1/capacity of all reads is found.</param>
 internal sealed class FrequentKeys(int capacity)
@@ -88,7 +88,9 @@ internal sealed class FrequentKeys(int capacity)
 
     /// <summary>A tracked key.</summary>
     /// <param name="Key">The key.</param>
-    /// <param name="Weight">Its estimated reads. They include the weight of the key that it has replaced.</param>
-    /// <param name="Reads">Its reads since it was added.</param>
+    /// <param name="Weight">
+    /// The estimated reads of the key, including the weight of the item that this item has replaced.
+    /// </param>
+    /// <param name="Reads">The reads of the key since this item was added.</param>
     internal readonly record struct Item(string Key, double Weight, double Reads);
 }

@@ -5,9 +5,9 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// The running requests of an HTTP/2 connection. Each one is scheduled like an HTTP/1.1 connection and has the same
-/// time limits for its client. Kestrel would run them all on the thread pool, and wait forever for a client that does
-/// not read one of the responses. Thread-safe.
+/// The running requests of an HTTP/2 connection. Each request is scheduled like an HTTP/1.1 connection, and has a
+/// <see cref="ClientProgress"/> of its own. Without this class, Kestrel would run all requests on the thread pool, and
+/// wait forever for a client that does not read one of the responses. Thread-safe.
 /// </summary>
 internal sealed class Http2Requests(HttpScheduler scheduler, TimeProvider time)
 {
@@ -17,15 +17,15 @@ internal sealed class Http2Requests(HttpScheduler scheduler, TimeProvider time)
     public const int MaxConcurrentRequests = 100;
 
     /// <summary>
-    /// The number of bytes of a response that Kestrel accepts from a request before it waits for the client.
+    /// The number of response bytes that Kestrel buffers for one request. Beyond it, a flush waits for the client.
     /// </summary>
     public const int BufferedBytes = 4 * 1024;
 
     private readonly HashSet<ClientProgress> _running = []; // guarded by a lock on itself
 
     /// <summary>
-    /// The timestamp since which all requests have stalled, which is that of the last one to stall. Null if a request
-    /// makes progress, or none runs.
+    /// The timestamp at which the last of the running requests stalled. Null if any request makes progress, or if no
+    /// request runs.
     /// </summary>
     public long? StalledSince
     {

@@ -8,16 +8,16 @@ using ReadResult = System.IO.Pipelines.ReadResult;
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// Queues the work of client connections, for HTTP and for Redis, and runs it on a few workers of the thread pool.
-/// Otherwise messages between nodes would wait in the pool's queue behind thousands of requests. Thread-safe.
+/// Queues the work of client connections, for HTTP and for Redis, and runs that work on a few workers of the thread
+/// pool. Otherwise messages between nodes would wait in the pool's queue behind thousands of requests. Thread-safe.
 /// </summary>
 internal sealed class HttpScheduler : IThreadPoolWorkItem
 {
-    // After this many work items, a worker gives its thread back and queues itself in the thread pool again. That many
-    // items take some hundred microseconds together.
+    // After this many work items, a worker gives its thread back and queues itself in the thread pool again. So a
+    // worker keeps its thread for only some hundred microseconds.
     private const int MaxItemsBeforeYield = 16;
 
-    // A flush of at least this size moves to a worker first. Shorter ones are sent at once, on the calling thread.
+    // A flush of at least this size moves to a worker first. Shorter flushes are sent at once, on the calling thread.
     private const int MinQueuedSendBytes = 16 * 1024;
 
     [ThreadStatic]
@@ -59,8 +59,8 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
     public PipeReader Schedule(PipeReader reader) => new QueuedReader(reader, this);
 
     /// <summary>
-    /// Returns a writer whose flushes continue on this scheduler. If <paramref name="client"/> is set, it aborts a
-    /// flush that waits too long for the client to read.
+    /// Returns a writer whose flushes continue on this scheduler. If <paramref name="client"/> is set, that
+    /// <see cref="ClientProgress"/> aborts the connection or request if a flush waits too long for the client to read.
     /// </summary>
     public PipeWriter Schedule(PipeWriter writer, ClientProgress? client) => new QueuedWriter(writer, this, client);
 
@@ -71,8 +71,8 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
     public SchedulerAwaitable Yield() => _alwaysEnqueue;
 
     /// <summary>
-    /// Queues a work item. If this queue and that of the pool are empty, the item runs on the calling thread. That is
-    /// faster than waking another one.
+    /// Queues a work item. If the queues of this scheduler and of the thread pool are both empty, and the limit of
+    /// workers allows, the item runs on the calling thread instead. That is faster than waking another thread.
     /// </summary>
     public void RunOrEnqueue(Action work)
     {
@@ -103,8 +103,8 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
         StartWorkerIfAllowed();
     }
 
-    // A work item can cause another item to run on this thread, nested in it. So _isWorkerThread is restored
-    // afterwards, not cleared.
+    // A work item can cause another item to run on this thread, nested in the first item. So _isWorkerThread is
+    // restored afterwards, not cleared.
     private static void Run(Action work)
     {
         bool wasWorker = _isWorkerThread;
@@ -117,7 +117,8 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
     {
         Interlocked.Decrement(ref _workers);
 
-        // An item that was queued while this worker was still counted may have started no worker.
+        // An item may have been queued just before the decrement. At the limit of workers, Enqueue has then started no
+        // worker for that item.
         if (!_work.IsEmpty)
         {
             StartWorkerIfAllowed();
@@ -154,7 +155,7 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
     // Continues reads on the scheduler. A connection that always has data yields after some reads.
     private sealed class QueuedReader(PipeReader inner, HttpScheduler scheduler) : PipeReader
     {
-        private int _readsWithoutWait; // consecutive ones
+        private int _readsWithoutWait; // consecutive reads that found data at once
 
         public override ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
         {
@@ -200,8 +201,8 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
         }
     }
 
-    // Continues flushes on the scheduler. It also starts large flushes there, because the transport sends on the thread
-    // that flushes, which can take long.
+    // Continues flushes on the scheduler. Large flushes also begin on the scheduler, because the transport sends on the
+    // flushing thread, and a large send takes long.
     private sealed class QueuedWriter(PipeWriter inner, HttpScheduler scheduler, ClientProgress? client) : PipeWriter
     {
         public override bool CanGetUnflushedBytes => inner.CanGetUnflushedBytes;

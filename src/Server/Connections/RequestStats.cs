@@ -12,7 +12,9 @@ namespace Diststore.Server.Connections;
 /// </summary>
 internal sealed class RequestStats : IRequestStats
 {
-    /// <summary>The number of keys that are tracked. Beyond it, the one with the fewest reads is dropped.</summary>
+    /// <summary>
+    /// The number of keys that are tracked. Beyond this number, the key with the fewest reads is dropped.
+    /// </summary>
     public const int MaxKeys = 1024;
 
     private const double LatencyPercentile = 0.99;
@@ -32,8 +34,8 @@ internal sealed class RequestStats : IRequestStats
     private readonly SampleRate _readSampler = new();
     private readonly SampleRate _writeSampler = new();
 
-    // The number of writes by the name of the access token. It has only the names of valid tokens, so a client cannot
-    // make it grow.
+    // The number of writes by the name of the access token. Only valid access tokens have a name, so a client cannot
+    // make this dictionary grow.
     private readonly Dictionary<string, long> _writesByToken = new(StringComparer.Ordinal);
     private RequestCounts _decayedCounts; // of all connections, in _requestWindow
     private double _keyReads; // the estimated reads of all keys, in _keyWindow
@@ -71,17 +73,19 @@ internal sealed class RequestStats : IRequestStats
     }
 
     /// <summary>
-    /// Attributes the next requests of a connection to the access token with this name, or to no token if it is null.
+    /// Attributes the next requests of a connection to the access token with this name, or to no access token if the
+    /// name is null.
     /// </summary>
-    public void SetToken(ConnectionStats connection, string? token)
+    public void SetToken(ConnectionStats connection, string? tokenName)
     {
-        if (!ReferenceEquals(connection.TokenName, token))
+        if (!ReferenceEquals(connection.TokenName, tokenName))
         {
-            // A proxy can use one connection for several clients. Requests that still run count for the new token.
+            // A proxy can use one connection for several clients. Requests that still run count for the new access
+            // token.
             lock (_lock)
             {
                 Collect(connection, decayFactor: 1);
-                connection.TokenName = token;
+                connection.TokenName = tokenName;
             }
         }
     }
@@ -125,7 +129,8 @@ internal sealed class RequestStats : IRequestStats
     }
 
     /// <summary>
-    /// Collects the counts of all connections if that is due. Call it after the requests of a connection have ended.
+    /// Collects the counts of all connections if the last collection is at least a second old. Call this method after
+    /// the requests of a connection have ended.
     /// </summary>
     public void OnEnded(TrackedConnection connection)
     {
@@ -138,8 +143,8 @@ internal sealed class RequestStats : IRequestStats
     }
 
     /// <summary>
-    /// Counts and samples the keys of a request that reads many. The request itself is counted elsewhere as one read,
-    /// so this adds one read less than there are keys.
+    /// Counts and samples the keys of a request that reads many keys. The caller counts the request as one read with
+    /// <see cref="ConnectionStats.AddReads"/>, so this method adds only the reads of the further keys.
     /// </summary>
     public void OnManyKeysRead(ConnectionStats connection, string[] keys)
     {
@@ -174,7 +179,7 @@ internal sealed class RequestStats : IRequestStats
             RequestCounts rates = _decayedCounts.Times(1 / _requestWindow.Seconds);
 
             // Hits are the reads less the forwarded reads. A read that is repeated after a wait for memory can be
-            // forwarded twice, which could make the hits negative.
+            // forwarded twice, and could so make the hits negative.
             rates = rates with { Hits = Math.Max(0, rates.Hits) };
             return new ProcessStats(
                 _options.Name,
@@ -189,8 +194,8 @@ internal sealed class RequestStats : IRequestStats
     }
 
     /// <summary>
-    /// Adds a request to the sample. <paramref name="key"/> is the key that it has read, or null.
-    /// <paramref name="weight"/> is the number of requests that it stands for, from <see cref="NextWeight"/>.
+    /// Adds a request to the sample. <paramref name="key"/> is the key that the request has read, or null.
+    /// <paramref name="weight"/> is the number of requests that this sample stands for, from <see cref="NextWeight"/>.
     /// </summary>
     public void Record(bool isWrite, string? key, int weight, TimeSpan latency)
     {
@@ -206,7 +211,10 @@ internal sealed class RequestStats : IRequestStats
         }
     }
 
-    /// <summary>Returns the number of writes by the name of the token; the name is empty for none.</summary>
+    /// <summary>
+    /// Returns the number of writes by the name of the access token. Writes without an access token have the empty
+    /// name.
+    /// </summary>
     public KeyValuePair<string, long>[] ReadWritesByToken()
     {
         lock (_lock)
@@ -263,14 +271,15 @@ internal sealed class RequestStats : IRequestStats
         _writeSampler.Adapt(_decayedCounts.Writes / _requestWindow.Seconds);
     }
 
-    // Adds what a connection has counted since its last collection. The factor is 1 if these counts need no decay.
+    // Adds what a connection has counted since its last collection. The new counts are multiplied by decayFactor; 1
+    // leaves them as they are.
     private void Collect(ConnectionStats connection, double decayFactor)
     {
         RequestCounts counts = connection.Collect();
         if (counts.Writes > 0)
         {
-            string token = connection.TokenName ?? "";
-            _writesByToken[token] = _writesByToken.GetValueOrDefault(token) + (long)counts.Writes;
+            string tokenName = connection.TokenName ?? "";
+            _writesByToken[tokenName] = _writesByToken.GetValueOrDefault(tokenName) + (long)counts.Writes;
         }
 
         _decayedCounts = _decayedCounts.Plus(counts.Times(decayFactor));

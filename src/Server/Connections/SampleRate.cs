@@ -1,21 +1,21 @@
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// Selects a random sample of about <see cref="MaxPerSecond"/> requests per second. Each one has the same chance, so
-/// that a client that repeats a pattern is sampled correctly. <see cref="Next"/> is thread-safe. Callers of the other
-/// methods must hold a lock.
+/// Selects a random sample of about <see cref="MaxPerSecond"/> requests per second. Each request has the same chance,
+/// so that a client that repeats a pattern is sampled correctly. <see cref="Next"/> is thread-safe. Callers of the
+/// other methods must hold a lock.
 /// </summary>
 internal sealed class SampleRate
 {
-    /// <summary>With fewer requests per second, all of them are in the sample.</summary>
+    /// <summary>With fewer requests per second, all requests are in the sample.</summary>
     public const int MaxPerSecond = 1000;
 
     private int _samples; // since the last call of Adapt
     private int _interval = 1; // on average, one request in this many is sampled
 
     /// <summary>
-    /// Decides whether a request is sampled. Returns its weight, the number of requests that it stands for; or 0 if it
-    /// is not sampled.
+    /// Decides whether a request is sampled. Returns the weight of the sample: the number of requests that the sample
+    /// stands for. Returns 0 if the request is not sampled.
     /// </summary>
     public int Next()
     {
@@ -25,8 +25,8 @@ internal sealed class SampleRate
     }
 
     /// <summary>
-    /// Counts a sample. After each <see cref="MaxPerSecond"/> samples, it halves the sampling rate. So a sudden load is
-    /// limited even before the next call of <see cref="Adapt"/>.
+    /// Counts a sample. After each <see cref="MaxPerSecond"/> samples, halves the sampling rate. So a sudden load
+    /// causes few samples even before the next call of <see cref="Adapt"/>.
     /// </summary>
     public void OnSample()
     {

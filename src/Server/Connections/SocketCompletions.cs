@@ -11,8 +11,8 @@ public static class SocketCompletions
     private const string VariableName = "DOTNET_SYSTEM_NET_SOCKETS_INLINE_COMPLETIONS";
 
     /// <summary>
-    /// Applies to the whole process. Call it before the first socket is created. An existing value of the environment
-    /// variable is kept.
+    /// Applies to the whole process. Call this method before the first socket is created. An existing value of the
+    /// environment variable is kept.
     /// </summary>
     public static void RunInline()
     {

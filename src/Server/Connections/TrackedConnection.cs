@@ -16,10 +16,14 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     /// <summary>The request counters of the connection.</summary>
     public ConnectionStats Stats { get; } = new();
 
-    /// <summary>The timestamp at which the last request ended; before the first one, that of the opening.</summary>
+    /// <summary>
+    /// The timestamp at which the last request ended; until then, the timestamp at which the connection was opened.
+    /// </summary>
     public long LastEndedAt => Volatile.Read(ref _lastEndedAt);
 
-    /// <summary>The index in the list of <see cref="ConnectionLimit"/>, or -1. Guarded by its lock.</summary>
+    /// <summary>
+    /// The index in the list of <see cref="ConnectionLimit"/>, or -1. Guarded by the lock of that class.
+    /// </summary>
     public int Index { get; set; } = -1;
 
     /// <summary>Tracks whether the client reads its responses and sends its bodies.</summary>
@@ -34,20 +38,22 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     /// </summary>
     public long? IdleSince => Volatile.Read(ref _runningRequests) == 0 ? Volatile.Read(ref _lastEndedAt) : StalledSince;
 
-    /// <summary>True if the client has sent a valid token, or needs none.</summary>
+    /// <summary>True if the client has sent a valid access token, or needs none.</summary>
     public bool IsAuthenticated
     {
         get => Volatile.Read(ref _isAuthenticated);
         set => Volatile.Write(ref _isAuthenticated, value);
     }
 
-    // The timestamp since which a new connection may replace this one; null if it must stay open. A connection without
-    // a valid token can always be replaced, even if it is busy.
+    // The timestamp since which a new connection may replace this one; null if this connection must stay open. A
+    // connection without a valid access token can always be replaced, even if it is busy.
     private long? ClosableSince => IsAuthenticated ? IdleSince : Volatile.Read(ref _lastEndedAt);
 
     private long? StalledSince => Progress.StalledSince ?? Http2?.StalledSince;
 
-    /// <summary>True if this connection can be closed, and is a better choice than the other one.</summary>
+    /// <summary>
+    /// True if this connection can be closed, and <paramref name="other"/> is null or a worse choice.
+    /// </summary>
     public bool ShouldCloseBefore(TrackedConnection? other)
     {
         if (ClosableSince is not { } since)
@@ -60,7 +66,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
             return true;
         }
 
-        // A connection without a valid token is closed first.
+        // A connection without a valid access token is closed first.
         if (IsAuthenticated != other.IsAuthenticated)
         {
             return !IsAuthenticated;
@@ -73,7 +79,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     public bool TryBegin()
     {
         // Increments the count by compare-and-swap, unless it is Closed. The first guess is 0, which is always right
-        // for HTTP/1.1, because that runs one request at a time.
+        // for HTTP/1.1, because HTTP/1.1 runs one request at a time.
         int expected = 0;
         while (true)
         {
@@ -100,8 +106,9 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     }
 
     /// <summary>
-    /// Returns true if the caller may abort the connection: it has no request, no valid token, or a stalled client. If
-    /// it has no request, it accepts none from now on. This method does not close the socket.
+    /// Returns true if the caller may abort the connection, because the connection has no request, no valid access
+    /// token, or a stalled client. A connection without a request refuses all requests from now on. This method does
+    /// not close the socket.
     /// </summary>
     public bool TryClaimForClosing()
     {

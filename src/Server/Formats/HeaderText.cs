@@ -2,7 +2,7 @@ using System.Text;
 
 namespace Diststore.Server.Formats;
 
-/// <summary>Checks texts that become values of headers.</summary>
+/// <summary>Checks texts that become values of HTTP headers.</summary>
 internal static class HeaderText
 {
     /// <summary>

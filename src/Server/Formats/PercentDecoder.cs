@@ -4,7 +4,10 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Server.Formats;
 
-/// <summary>Decodes percent-encoded text once (RFC 3986, section 2.1). Malformed text is an error.</summary>
+/// <summary>
+/// Decodes percent-encoded text (RFC 3986, section 2.1). Removes only one level of encoding, so <c>%252F</c> becomes
+/// <c>%2F</c>. Malformed text is an error.
+/// </summary>
 internal static class PercentDecoder
 {
     // A byte takes at most three characters, as in %2F.
@@ -14,22 +17,22 @@ internal static class PercentDecoder
     public static int DecodeInPlace(Span<byte> text, bool plusIsSpace)
     {
         int written = 0;
-        for (int read = 0; read < text.Length; read++)
+        for (int readIndex = 0; readIndex < text.Length; readIndex++)
         {
-            byte value = text[read];
+            byte value = text[readIndex];
             if (value == '%')
             {
                 if (
-                    read + 2 >= text.Length
-                    || !char.IsAsciiHexDigit((char)text[read + 1])
-                    || !char.IsAsciiHexDigit((char)text[read + 2])
+                    readIndex + 2 >= text.Length
+                    || !char.IsAsciiHexDigit((char)text[readIndex + 1])
+                    || !char.IsAsciiHexDigit((char)text[readIndex + 2])
                 )
                 {
                     return -1;
                 }
 
-                value = (byte)((HexValue(text[read + 1]) << 4) | HexValue(text[read + 2]));
-                read += 2;
+                value = (byte)((HexValue(text[readIndex + 1]) << 4) | HexValue(text[readIndex + 2]));
+                readIndex += 2;
             }
             else if (value == '+' && plusIsSpace)
             {
@@ -44,7 +47,7 @@ internal static class PercentDecoder
 
     /// <summary>
     /// Decodes a key or a parameter. The result must be UTF-8 without NUL, and have at most
-    /// <see cref="KeyRules.MaxBytes"/> bytes. It can be empty.
+    /// <see cref="KeyRules.MaxBytes"/> bytes. An empty result is valid.
     /// </summary>
     /// <param name="text">A part of the request target.</param>
     /// <param name="plusIsSpace">True if <c>+</c> stands for a space, as in queries.</param>
@@ -100,7 +103,8 @@ internal static class PercentDecoder
         return true;
     }
 
-    // Returns true if the text needs no decoding, and only its length can make it invalid.
+    // Returns true if the text needs no decoding and is ASCII without NUL. The caller then has to check only the
+    // length.
     private static bool IsLiteral(ReadOnlySpan<char> text, bool plusIsSpace)
     {
         bool hasEncodedSpace = plusIsSpace && text.Contains('+');

@@ -59,7 +59,7 @@ public abstract record CommonSettings
     /// <summary>The certificate of the HTTP API, or <see langword="null"/> if it is not served with TLS.</summary>
     public CertificateFiles? Certificate { get; private set; }
 
-    /// <summary>The tokens of <c>Security:TokensFile</c>, or <see langword="null"/>.</summary>
+    /// <summary>The access tokens of <c>Security:TokensFile</c>, or <see langword="null"/>.</summary>
     public TokensFile? TokensFile { get; private set; }
 
     /// <summary>Warnings for the start, such as about secret files with loose permissions.</summary>
@@ -71,7 +71,7 @@ public abstract record CommonSettings
     /// <summary>True if the ports inside the cluster require a key.</summary>
     public bool HasClusterKey => Security.ClusterKey is not null;
 
-    /// <summary>True if the HTTP API requires a token.</summary>
+    /// <summary>True if the HTTP API requires an access token.</summary>
     public bool HasTokens => Security.Tokens is not null || TokensFile is not null;
 
     /// <summary>The URL of the HTTP API, without TLS if possible.</summary>
@@ -81,8 +81,8 @@ public abstract record CommonSettings
             : $"https://{new IPEndPoint(Address, Https.Port)}";
 
     /// <summary>
-    /// The address of the Redis ports. If no access tokens are set, it is a loopback address, because attackers scan
-    /// the internet for open Redis ports.
+    /// The address of the Redis ports. If no access tokens are set, the ports listen only on a loopback address,
+    /// because attackers scan the internet for open Redis ports.
     /// </summary>
     public IPAddress RedisAddress => HasTokens || IPAddress.IsLoopback(Address) ? Address : IPAddress.Loopback;
 
@@ -121,7 +121,7 @@ public abstract record CommonSettings
         }
     }
 
-    /// <summary>Copies the settings of the HTTP API to its options.</summary>
+    /// <summary>Copies the settings that the HTTP API needs into <paramref name="http"/>.</summary>
     public void ApplyTo(ServerOptions http)
     {
         http.Name = Node.Name;
@@ -196,8 +196,8 @@ public abstract record CommonSettings
     }
 
     /// <summary>
-    /// Returns the problems that the validation attributes of single settings cannot find. Each begins with the name of
-    /// its setting.
+    /// Returns the problems that the validation attributes of single settings cannot find. Each problem begins with the
+    /// name of the setting.
     /// </summary>
     protected virtual IEnumerable<string> Validate()
     {
@@ -244,17 +244,17 @@ public abstract record CommonSettings
             yield return "Limits:MaxBytesInFlight takes at least 4 times Limits:MaxValueBytes";
         }
 
-        if (Security.Tokens is { } tokens && !tokens.TrueForAll(IsToken))
+        if (Security.Tokens is { } tokens && !tokens.TrueForAll(IsValidAccessToken))
         {
             yield return "Security:Tokens takes bearer tokens without spaces, separated by commas";
         }
     }
 
-    // A token consists of printable ASCII characters, without spaces.
-    private static bool IsToken(string text) => text.Length > 0 && !text.ContainsAnyExceptInRange('!', '~');
+    // An access token consists of printable ASCII characters, without spaces.
+    private static bool IsValidAccessToken(string text) => text.Length > 0 && !text.ContainsAnyExceptInRange('!', '~');
 
     // Returns the path if it exists. The error omits the path, because an operator may have given the secret itself in
-    // place of its file.
+    // place of a path.
     private static string RequireFile(string setting, string path)
     {
         if (!Path.Exists(path))

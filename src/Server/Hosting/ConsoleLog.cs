@@ -23,8 +23,8 @@ public sealed partial class ConsoleLog : IDisposable
     private readonly ILoggerProvider _provider;
 
     /// <summary>
-    /// Starts the logger. Dispose it after all hosts: it then writes the entries that are still queued, up to a
-    /// timeout.
+    /// Starts the logger. Dispose the logger after all hosts. Disposing writes the entries that are still queued, up to
+    /// a timeout.
     /// </summary>
     /// <param name="configuration">The configuration, whose section <c>Logging</c> overrides all defaults.</param>
     /// <param name="level">The default level of Diststore's own categories.</param>
@@ -62,7 +62,10 @@ public sealed partial class ConsoleLog : IDisposable
     public ILoggingBuilder AddTo(ILoggingBuilder logging) =>
         logging.AddDefaultLevels(_level).AddConfiguration(_settings).AddProvider(_provider);
 
-    /// <summary>Prints a text for people, and does not wait for the output. In a JSON log it is an entry.</summary>
+    /// <summary>
+    /// Prints a text for people, and does not wait for the output. If the log's format is JSON, the text is written as
+    /// a log entry.
+    /// </summary>
     public void PrintBanner(string text)
     {
         string? formatter = _services.GetRequiredService<IOptions<ConsoleLoggerOptions>>().Value.FormatterName;

@@ -19,19 +19,19 @@ public abstract class DaemonCommand : Command
         """;
 
     private readonly Dictionary<string, Option<string>> _shortForms = []; // by the name of the setting
-    private readonly Option<string> _config;
+    private readonly Option<string> _configOption;
 
     /// <summary>Adds the options that both programs have.</summary>
     protected DaemonCommand(string name, string description)
         : base(name, $"{description}\n\n{SettingsHelp}")
     {
-        // Arguments that match no option ("unmatched tokens") are settings, so they are no errors. Besides, the
-        // parser's error would quote them, and they can be secrets.
+        // Arguments that match no option are settings, and not errors. System.CommandLine calls them "unmatched
+        // tokens". Its error would also quote these arguments, which can contain secrets.
         TreatUnmatchedTokensAsErrors = false;
         Options.Add(new HelpOption());
         Options.Add(new VersionOption { Action = new VersionAction(name) });
         Where = AddFlag("--where", "Print the name and the URL.");
-        _config = AddOption("--config", "FILE", "Read settings from a JSON file.");
+        _configOption = AddOption("--config", "FILE", "Read settings from a JSON file.");
         AddShortForm("--name", "NAME", "Node:Name");
         AddShortForm("--address", "ADDRESS", "Node:Address");
         AddShortForm("--join", "HOSTS", "Cluster:Join");
@@ -99,7 +99,7 @@ public abstract class DaemonCommand : Command
     /// <summary>Reads all sources of settings.</summary>
     /// <exception cref="ConfigurationException">An argument or a file is invalid, or a section is misspelt.</exception>
     protected IConfiguration ReadConfiguration(ParseResult parsed) =>
-        SettingsSources.Read(ReadArguments(parsed), parsed.GetValue(_config));
+        SettingsSources.Read(ReadArguments(parsed), parsed.GetValue(_configOption));
 
     /// <summary>Returns the warnings for the start as one line, or <see langword="null"/>.</summary>
     protected string? WarningOf(ParseResult parsed, CommonSettings settings)
@@ -142,7 +142,7 @@ public abstract class DaemonCommand : Command
             }
             else
             {
-                hasValue = argument[name.Length] == '='; // not a space, as in one quoted "--Section:Name value"
+                hasValue = argument[name.Length] == '='; // false for one quoted argument "--Section:Name value"
             }
 
             if (!hasValue)

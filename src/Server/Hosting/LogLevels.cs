@@ -3,8 +3,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Hosting;
 
 /// <summary>
-/// The default levels of the log. A filter applies to each category that begins with its name. The comment above a
-/// filter says what that category would log without the filter.
+/// The default levels of the log. A filter applies to each category that begins with the filter's text. The comment
+/// above a filter says what that category would log without the filter.
 /// </summary>
 internal static class LogLevels
 {
@@ -35,7 +35,8 @@ internal static class LogLevels
             .AddFilter("Polly", LogLevel.Critical)
             // Logs a stack trace for each connection that fails or breaks, about once a second for a lost node.
             .AddFilter("Orleans.Runtime.Messaging.Connection", LogLevel.Error)
-            // Logs each failed TLS handshake, so any client could fill the log. ConnectionGuard logs them with a limit.
+            // Logs each failed TLS handshake, so any client could fill the log. ConnectionGuard logs these failures
+            // with a rate limit.
             .AddFilter("Orleans.Connections.Security", LogLevel.Error)
             // Logs a stack trace for each missed probe, several times a second. MembershipEvents logs the result.
             .AddFilter("Orleans.Runtime.MembershipService.SiloHealthMonitor", LogLevel.Error)
@@ -43,8 +44,10 @@ internal static class LogLevels
             .AddFilter("Orleans.Runtime.MembershipService.MembershipTableManager", LogLevel.Critical)
             // Logs each late timer after a pause of the process. LocalSiloHealthMonitor reports the pause.
             .AddFilter("Orleans.Runtime.AsyncTimer", LogLevel.Error)
-            // At each start, reports a stall as long as the machine's uptime. LocalSiloHealthMonitor reports real ones.
+            // At each start, reports a false stall that equals the machine's uptime. LocalSiloHealthMonitor reports
+            // real stalls.
             .AddFilter("Orleans.Runtime.Watchdog", LogLevel.Error)
-            // Recommends the server GC at each start, and calls each orderly stop slow. NodeSupervisor logs failures.
+            // Recommends the server GC at each start, and reports each orderly stop as slow. NodeSupervisor logs
+            // failures.
             .AddFilter("Orleans.Runtime.Silo", LogLevel.Critical);
 }

@@ -10,7 +10,7 @@ namespace Diststore.Server.Hosting;
 /// <param name="Status">A short description in one line.</param>
 public readonly record struct ServiceState(bool IsReady, string Status)
 {
-    /// <summary>Combines the reasons of the health checks, which are null if all is well.</summary>
+    /// <summary>Combines the reasons of the health checks, each of which is null if its check passes.</summary>
     public static ServiceState Of(string? notReadyReason, string? notWritableReason)
     {
         if (notReadyReason is not null)
@@ -41,15 +41,15 @@ public sealed class ServiceReport(
     private static readonly TimeSpan ShortPeriod = TimeSpan.FromMilliseconds(100); // before readiness, and for retries
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
 
-    // A starting process may wait long for other nodes. Each such message extends the manager's timeout for the start,
-    // so that the manager does not end the process.
+    // A starting process may wait long for other nodes. This message extends the manager's timeout for the start, so
+    // that the manager does not end the process.
     private static readonly string ExtendTimeoutMessage =
         "EXTEND_TIMEOUT_USEC=" + TimeSpan.FromSeconds(30).TotalMicroseconds.ToString(CultureInfo.InvariantCulture);
 
     /// <summary>Reports until the shutdown begins. Call this once the process accepts requests.</summary>
     /// <param name="state">Returns the current state. Thread-safe.</param>
     /// <param name="isAlive">
-    /// Completes only while the process makes progress. Returns false if it cannot continue.
+    /// Completes only while the process makes progress. Returns false if the process cannot continue.
     /// </param>
     /// <param name="time">The clock.</param>
     /// <param name="stop">Cancelled when the shutdown begins.</param>
@@ -131,8 +131,8 @@ public sealed class ServiceReport(
         {
             while (await isAlive().WaitAsync(stop))
             {
-                // A failed notification is repeated soon. The period is half of the watchdog's timeout, so after
-                // another full period the watchdog would already have expired.
+                // A failed notification is repeated soon. Waiting another full period would reach the watchdog's
+                // timeout, which is two periods.
                 bool isSent = TryNotify("WATCHDOG=1");
                 TimeSpan retryDelay = period < ShortPeriod ? period : ShortPeriod;
                 await Task.Delay(isSent ? period : retryDelay, time, stop);

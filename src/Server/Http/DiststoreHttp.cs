@@ -26,19 +26,20 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Http;
 
-/// <summary>Adds the HTTP API to a host. Nodes and gateways use it.</summary>
+/// <summary>Adds the HTTP API to a host. Both nodes and gateways use this class.</summary>
 public static class DiststoreHttp
 {
-    // Kestrel's read-ahead for each connection: the longest request line and headers, and a part of the body.
-    // With the default size, 10,000 connections could use gigabytes.
+    // The bytes that Kestrel reads ahead on each connection. They are enough for the longest request line, the longest
+    // headers and a part of the body. With the default size, 10,000 connections could use gigabytes.
     private const int RequestBufferBytes = 32 * 1024;
 
     // The bytes of bodies that an HTTP/2 client can send ahead: for one request, and for all requests of a connection.
     private const int Http2RequestWindowBytes = 128 * 1024;
     private const int Http2ConnectionWindowBytes = 256 * 1024;
 
-    // The number of connections that the system queues until they are accepted. If the queue is full, a client tries
-    // again only after a second or more. Linux lowers the number to net.core.somaxconn, which is 4,096 by default.
+    // The number of connections that the operating system queues until they are accepted. If the queue is full, a
+    // client tries again only after a second or more. Linux lowers the number to net.core.somaxconn, which is 4,096 by
+    // default.
     private const int AcceptQueueLength = 4096;
 
     /// <summary>Adds the services of the API: its options, Kestrel's limits and the metrics.</summary>
@@ -99,15 +100,15 @@ public static class DiststoreHttp
         }
         else
         {
-            // Every request is allowed, so the host leaves out the middleware for authorization, which would make a
-            // hit about a third slower. The routes still name their roles, so ASP.NET must not insist on that
-            // middleware.
+            // Without tokens every request is allowed, so UseAuthorizationIfTokensAreSet leaves out the authorization
+            // middleware. That middleware would make a read from local data about a third slower. The routes still name
+            // their roles, and without this option ASP.NET would throw because nothing checks those roles.
             services.Configure<RouteOptions>(static routes => routes.SuppressCheckForUnhandledSecurityMetadata = true);
         }
 
         services.AddLogging(static logging =>
             logging
-                // At any other level this category creates an unused activity and a log scope for each request.
+                // Unless this category is off, ASP.NET creates an unused Activity and a log scope for each request.
                 .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None)
                 // This category would log each health probe while the node is not ready. The node logs the reason once.
                 .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None)
@@ -136,8 +137,9 @@ public static class DiststoreHttp
             listen.Protocols = HttpProtocols.Http1;
             listen.UseLimits();
 
-            // TLS comes after UseLimits, which counts the connection and moves it to the HttpScheduler. So a connection
-            // counts during its handshake already, and the slow handshake does not occupy the thread pool.
+            // TLS comes after UseLimits, which counts the connection and moves it to the HttpScheduler. So the
+            // connection limit also covers connections in their handshake, and the slow handshake does not occupy the
+            // thread pool.
             if (certificates is not null)
             {
                 UseTls(listen, certificates);
@@ -176,12 +178,12 @@ public static class DiststoreHttp
     }
 
     /// <summary>
-    /// Adds an API without a node, for the time in which the node's host is down. <c>/health/live</c> returns 200. All
-    /// other requests get 503 with the reason.
+    /// Adds a stand-in for the API, which answers while the node's real host is not running. <c>/health/live</c>
+    /// returns 200. All other requests get 503 with the reason for the outage.
     /// </summary>
-    /// <param name="app">The host.</param>
+    /// <param name="app">The stand-in host.</param>
     /// <param name="node">The node's name.</param>
-    /// <param name="reason">Returns the reason. Called from any thread.</param>
+    /// <param name="reason">Returns the reason for the outage. Called from any thread.</param>
     public static void UseOutage(this WebApplication app, string node, Func<string> reason)
     {
         ArgumentNullException.ThrowIfNull(app);
@@ -215,8 +217,9 @@ public static class DiststoreHttp
         services.GetRequiredService<FileWatcher>().Add(certificates);
         certificates.Observe(services.GetRequiredService<IMeterFactory>(), options.Name);
 
-        // HTTP/1.1 allows one request per connection, so MaxConnections requests at a time. An HTTP/2 connection
-        // carries many requests. So only as many connections may use HTTP/2 as together carry that same number.
+        // An HTTP/1.1 connection carries one request at a time, so MaxConnections also limits the concurrent requests.
+        // An HTTP/2 connection carries up to MaxConcurrentRequests. With this quotient, all HTTP/2 connections together
+        // carry at most MaxConnections requests.
         int maxHttp2Connections = Math.Max(1, options.MaxConnections / Http2Requests.MaxConcurrentRequests);
         var refusals = services.GetRequiredService<TlsRefusals>();
         var scheduler = services.GetRequiredService<HttpScheduler>();
@@ -254,13 +257,15 @@ public static class DiststoreHttp
     {
         kestrel.AddServerHeader = false;
         kestrel.Limits.MaxRequestBodySize = Math.Max(options.MaxFormBytes, JsonBody.MaxBytes);
-        // A percent-encoded key can have 3,072 characters, and the query of a listing can have two: prefix and after.
+        // A percent-encoded key can have 3,072 characters, and the query of a listing can have two keys: "prefix" and
+        // "after".
         kestrel.Limits.MaxRequestLineSize = 8 * 1024;
         kestrel.Limits.MaxRequestHeadersTotalSize = 16 * 1024;
         kestrel.Limits.MaxRequestBufferSize = RequestBufferBytes;
         kestrel.Limits.MaxResponseBufferSize = ClientPorts.ResponseBufferBytes;
 
-        // ClientProgress disconnects clients that do not read. Kestrel's minimum rate would keep them for hours.
+        // ClientProgress disconnects clients that do not read. Kestrel's own minimum rate is turned off, because it
+        // would take hours to disconnect such a client.
         kestrel.Limits.MinResponseDataRate = null;
 
         Http2Limits http2 = kestrel.Limits.Http2;
@@ -268,7 +273,7 @@ public static class DiststoreHttp
         http2.InitialStreamWindowSize = Http2RequestWindowBytes;
         http2.InitialConnectionWindowSize = Http2ConnectionWindowBytes;
 
-        // The pings detect a client that has vanished while a response waits for it.
+        // The pings detect a client that has vanished while a response is waiting to be sent.
         http2.KeepAlivePingDelay = ClientProgress.ReadTimeout;
     }
 }

@@ -10,9 +10,9 @@ using Microsoft.AspNetCore.Server.Kestrel.Https;
 namespace Diststore.Server.Http;
 
 /// <summary>
-/// Begins TLS on HTTP connections. At most <paramref name="maxHttp2Connections"/> connections may use HTTP/2; further
-/// clients are offered only HTTP/1.1. A connection takes one of these <i>slots</i> before its handshake. It releases
-/// the slot when the client chooses HTTP/1.1, or else when the connection ends.
+/// Adds TLS to HTTP connections. At most <paramref name="maxHttp2Connections"/> connections may use HTTP/2; further
+/// clients are offered only HTTP/1.1. To count them, a connection takes an HTTP/2 <i>slot</i> before its handshake. The
+/// slot is released when the client chooses HTTP/1.1, or else when the connection ends.
 /// </summary>
 internal sealed class HttpsConnections(
     CertificateFiles certificates,

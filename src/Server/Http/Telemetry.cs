@@ -11,8 +11,8 @@ using OpenTelemetry.Trace;
 namespace Diststore.Server.Http;
 
 /// <summary>
-/// Publishes metrics for Prometheus, and metrics, traces and logs by OTLP if the standard environment variables name a
-/// receiver.
+/// Publishes metrics for Prometheus. If the standard environment variables name an OTLP receiver, also exports metrics,
+/// traces and logs to that receiver.
 /// </summary>
 public static class Telemetry
 {
@@ -71,7 +71,7 @@ public static class Telemetry
     /// <summary>
     /// Exports the logs of a logger factory that does not belong to the host, if a receiver is configured.
     /// </summary>
-    /// <param name="logging">The logging of the factory.</param>
+    /// <param name="logging">The builder of that logger factory.</param>
     /// <param name="processName">The name of the node or gateway.</param>
     public static ILoggingBuilder AddExporter(this ILoggingBuilder logging, string processName)
     {

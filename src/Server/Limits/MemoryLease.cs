@@ -1,9 +1,9 @@
 namespace Diststore.Server.Limits;
 
 /// <summary>
-/// Memory that a request or a stream has reserved in the <see cref="MemoryLimiter"/>. Disposing releases all of it. A
-/// lease also measures how fast its client sends or reads, in <i>windows</i> of time, so that the limiter can
-/// disconnect a slow client when memory is scarce. Not thread-safe.
+/// Memory that a request or a stream has reserved in the <see cref="MemoryLimiter"/>. Disposing of the lease releases
+/// all of its memory. A lease also measures how fast its client sends or reads, in <i>windows</i> of time, so that the
+/// limiter can disconnect a slow client when memory is scarce. Not thread-safe.
 /// </summary>
 internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long openedAt) : IDisposable
 {
@@ -26,16 +26,16 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     public bool TryAcquire(long bytes) => memory.TryAcquire(this, bytes);
 
     /// <summary>
-    /// Raises the reservation to a total of <paramref name="totalBytes"/>, unless it has that much already. Returns
-    /// false if the additional bytes do not fit.
+    /// Raises the reservation to a total of <paramref name="totalBytes"/>, unless the lease holds that much already.
+    /// Returns false if the additional bytes do not fit.
     /// </summary>
     public bool TryGrowTo(long totalBytes) =>
         totalBytes <= HeldBytes || memory.TryAcquire(this, totalBytes - HeldBytes);
 
     /// <summary>
     /// Waits in a queue until the bytes fit, then reserves them. Returns false after <paramref name="timeout"/>.
-    /// Returns false at once if the queue is full, or if the bytes exceed the share of the limit for this lease's
-    /// <see cref="Use"/>.
+    /// Returns false at once if the queue is full, or if the bytes could never fit, because they exceed the part of the
+    /// limit that this lease's <see cref="Use"/> may take.
     /// </summary>
     /// <exception cref="InvalidOperationException">The lease already holds memory. Waiting could deadlock.</exception>
     /// <exception cref="OperationCanceledException">The wait was cancelled.</exception>
@@ -54,19 +54,19 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     }
 
     /// <summary>Releases some of the bytes.</summary>
-    public void Release(long bytes) => memory.Release(this, bytes, endsLease: false);
+    public void Release(long bytes) => memory.Release(this, bytes);
 
     /// <summary>
     /// Requires a minimum transfer rate until <see cref="StopEnforcingRate"/>. The returned cancellation token is
     /// cancelled if the client is too slow while memory is scarce. The caller reports transferred bytes with
-    /// <see cref="ReportProgress"/>. Further calls only return the same token.
+    /// <see cref="ReportProgress"/>. Calling this method again only returns the same cancellation token.
     /// </summary>
     public CancellationToken EnforceMinimumRate()
     {
         if (_tooSlow is null)
         {
-            // This source is never disposed of, because the limiter can cancel it after the lease has ended. That leaks
-            // nothing, because it has no timer.
+            // _tooSlow is never disposed of, because the limiter can cancel it after the lease has ended. A
+            // CancellationTokenSource without a timer leaks nothing.
             _tooSlow = new CancellationTokenSource();
             memory.SetRateEnforced(this, isEnforced: true);
         }
@@ -77,7 +77,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     /// <summary>Reports received or sent bytes.</summary>
     public void ReportProgress(long bytes) => Volatile.Write(ref _transferredBytes, _transferredBytes + bytes);
 
-    /// <summary>Ends <see cref="EnforceMinimumRate"/>.</summary>
+    /// <summary>Stops requiring the minimum rate that <see cref="EnforceMinimumRate"/> has demanded.</summary>
     public void StopEnforcingRate()
     {
         if (_tooSlow is not null)
@@ -103,7 +103,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
         if (!_isDisposed)
         {
             _isDisposed = true;
-            memory.Release(this, bytes: 0, endsLease: true);
+            memory.EndLease(this);
         }
     }
 
@@ -115,8 +115,9 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     }
 
     /// <summary>
-    /// Returns true if the rate in the current window is below the minimum. If a full window has met the minimum,
-    /// starts the next one. Called under the limiter's lock.
+    /// Returns true if the current window has lasted at least <see cref="MemoryLimiter.RateWindow"/>, and the rate in
+    /// it is below the minimum. If the window has lasted that long and the rate is sufficient, starts a new window.
+    /// Called under the limiter's lock.
     /// </summary>
     internal bool IsSlow(TimeProvider time, long now)
     {
@@ -138,6 +139,9 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
         return false;
     }
 
-    /// <summary>Cancels the transfer. Called without the limiter's lock, because callbacks run at once.</summary>
+    /// <summary>
+    /// Cancels the token that <see cref="EnforceMinimumRate"/> returns. Called without the limiter's lock, because the
+    /// token's callbacks run synchronously.
+    /// </summary>
     internal void Cancel() => _tooSlow!.Cancel();
 }

@@ -11,7 +11,7 @@ internal enum MemoryUse
     /// <summary>A request's body that is longer than <see cref="MemoryLimiter.SmallBodyBytes"/>.</summary>
     LargeBody = 1,
 
-    /// <summary>A response, or a page of a listing that is being created for one.</summary>
+    /// <summary>A response, or a page of a listing that will be sent as a response.</summary>
     Response = 2,
 }
 
@@ -19,15 +19,17 @@ internal enum MemoryUse
 /// Limits the memory that this process holds for its clients (<c>Limits:MaxBytesInFlight</c>). Requests reserve memory
 /// for bodies and responses with <see cref="Open"/> and <see cref="MemoryLease.TryAcquire"/>.
 /// <list type="bullet">
-/// <item>Large request bodies can use half of the limit, and so can responses. Together they can use three quarters,
-/// so a quarter stays free for small bodies.</item>
+/// <item>Large request bodies can use half of the limit. Responses can use half too. Both kinds together can use three
+/// quarters, so a quarter stays free for small bodies.</item>
 /// <item>All request bodies together can use three quarters, so a quarter stays free for responses.</item>
-/// <item>If nothing is reserved, any size fits. So a value that exceeds its share can pass alone.</item>
+/// <item>If nothing is reserved, any size fits. So a value that exceeds these shares can still be served while no other
+/// request holds memory.</item>
 /// <item>A lease that holds memory never waits for more, so there are no deadlocks. A request that gets no memory fails
-/// with <c>ApiProblem.Busy</c>. Only reads (<c>MemoryWait</c>) and streams that hold no memory can wait.</item>
-/// <item>Memory is scarce if more than half is reserved, and for <see cref="ScarcityPeriod"/> after a reservation
-/// did not fit. Then a client is disconnected if it was slower than <see cref="MinBytesPerSecond"/> during
-/// <see cref="RateWindow"/>.</item>
+/// with <c>ApiProblem.Busy</c>. Only reads (see <c>MemoryWait</c>) and streams can wait, and only while they hold no
+/// memory.</item>
+/// <item>Memory is scarce if more than half is reserved, and for <see cref="ScarcityPeriod"/> after a reservation did
+/// not fit. While memory is scarce, a client is disconnected if it was slower than <see cref="MinBytesPerSecond"/>
+/// during <see cref="RateWindow"/>.</item>
 /// </list>
 /// Health checks, metrics and cluster routes reserve nothing, so they always respond. Thread-safe.
 /// </summary>
@@ -46,7 +48,8 @@ internal sealed class MemoryLimiter : IDisposable
     public const int MaxWaiting = 100_000;
 
     /// <summary>
-    /// The minimum time over which a client's transfer rate is measured. So no client is found too slow earlier.
+    /// The minimum time over which a client's transfer rate is measured. No client counts as too slow before this time
+    /// has passed.
     /// </summary>
     public static readonly TimeSpan RateWindow = TimeSpan.FromSeconds(10);
 
@@ -60,7 +63,7 @@ internal sealed class MemoryLimiter : IDisposable
     private readonly HashSet<MemoryLease> _leasesWithMinimumRate = []; // guarded by _lock
     private readonly LinkedList<Waiter> _waiting = new(); // FIFO; guarded by _lock
     private readonly ITimer _timer;
-    private long? _rejectedAt; // timestamp at which a reservation last did not fit; guarded by _lock
+    private long? _lastRejectedAt; // timestamp at which a reservation last did not fit; guarded by _lock
     private bool _isTimerRunning; // guarded by _lock
 
     public MemoryLimiter(long maxBytes, TimeProvider time)
@@ -120,7 +123,7 @@ internal sealed class MemoryLimiter : IDisposable
                 return true;
             }
 
-            _rejectedAt = Time.GetTimestamp();
+            _lastRejectedAt = Time.GetTimestamp();
             return false;
         }
     }
@@ -141,7 +144,7 @@ internal sealed class MemoryLimiter : IDisposable
                 return ValueTask.FromResult(true);
             }
 
-            _rejectedAt = Time.GetTimestamp();
+            _lastRejectedAt = Time.GetTimestamp();
             if (!CouldEverFit(lease.Use, bytes) || _waiting.Count == MaxWaiting)
             {
                 return ValueTask.FromResult(false);
@@ -154,31 +157,28 @@ internal sealed class MemoryLimiter : IDisposable
         return WaitInQueueAsync(waiter, cancellationToken);
     }
 
-    /// <summary>
-    /// Releases <paramref name="bytes"/>, and gives the memory to waiting leases. If <paramref name="endsLease"/> is
-    /// true, releases all bytes of the lease instead.
-    /// </summary>
-    internal void Release(MemoryLease lease, long bytes, bool endsLease)
+    /// <summary>Releases some of a lease's bytes, and gives the memory to waiting leases.</summary>
+    internal void Release(MemoryLease lease, long bytes)
     {
-        List<Waiter>? served = null;
+        List<Waiter>? served;
         lock (_lock)
         {
-            if (endsLease)
-            {
-                bytes = lease.HeldBytes;
-                _leasesWithMinimumRate.Remove(lease);
-            }
+            served = ReleaseUnderLock(lease, bytes);
+        }
 
-            Debug.Assert(bytes <= lease.HeldBytes, "A lease releases more than it holds.");
-            lease.HeldBytes -= bytes;
-            _reservedByUse[(int)lease.Use] -= bytes;
+        served?.ForEach(static waiter => waiter.Served.SetResult());
+    }
 
-            while (_waiting.First?.Value is { } first && TryReserve(first.Lease, first.Bytes))
-            {
-                _waiting.RemoveFirst();
-                served ??= [];
-                served.Add(first);
-            }
+    /// <summary>
+    /// Stops measuring a lease's rate, releases all of its bytes, and gives the memory to waiting leases.
+    /// </summary>
+    internal void EndLease(MemoryLease lease)
+    {
+        List<Waiter>? served;
+        lock (_lock)
+        {
+            _leasesWithMinimumRate.Remove(lease);
+            served = ReleaseUnderLock(lease, lease.HeldBytes);
         }
 
         served?.ForEach(static waiter => waiter.Served.SetResult());
@@ -189,7 +189,7 @@ internal sealed class MemoryLimiter : IDisposable
     {
         lock (_lock)
         {
-            // The measurement of the rate starts now, because the client did not cause earlier delays.
+            // The rate is measured only from now on, because earlier delays were not the client's fault.
             lease.BeginWindow(Time.GetTimestamp());
             if (!isEnforced)
             {
@@ -203,6 +203,25 @@ internal sealed class MemoryLimiter : IDisposable
                 StartTimer();
             }
         }
+    }
+
+    // Releases the bytes, and reserves memory for the waiters that fit now. Returns these waiters, or null if there are
+    // none. The caller wakes them after it has left the lock.
+    private List<Waiter>? ReleaseUnderLock(MemoryLease lease, long bytes)
+    {
+        Debug.Assert(bytes <= lease.HeldBytes, "A lease releases more than it holds.");
+        lease.HeldBytes -= bytes;
+        _reservedByUse[(int)lease.Use] -= bytes;
+
+        List<Waiter>? served = null;
+        while (_waiting.First?.Value is { } first && TryReserve(first.Lease, first.Bytes))
+        {
+            _waiting.RemoveFirst();
+            served ??= [];
+            served.Add(first);
+        }
+
+        return served;
     }
 
     private async ValueTask<bool> WaitInQueueAsync(Waiter waiter, CancellationToken cancellationToken)
@@ -219,21 +238,21 @@ internal sealed class MemoryLimiter : IDisposable
                 _waiting.Remove(waiter);
             }
 
-            // Release may have reserved the memory for this waiter just before the cancellation. That memory is not
-            // lost: the caller disposes of the lease.
+            // ReleaseUnderLock may have reserved the memory for this waiter just before the cancellation. That memory
+            // is released when the caller disposes of the lease.
             throw;
         }
     }
 
     private bool TryReserve(MemoryLease lease, long bytes)
     {
-        // A body of unknown length counts as small until it is too long.
+        // A body of unknown length counts as small until it exceeds SmallBodyBytes.
         bool becomesLarge = lease.Use == MemoryUse.SmallBody && lease.HeldBytes + bytes > SmallBodyBytes;
         MemoryUse use = becomesLarge ? MemoryUse.LargeBody : lease.Use;
         bool isAlone = TotalReserved == 0;
 
-        // Take the lease's bytes out of the totals, check its old and new bytes together, and put them back below. If
-        // the body becomes large, its old bytes move to the share of large bodies too.
+        // Subtract the bytes that the lease already holds, so that Fits can check the held and the additional bytes as
+        // one amount. Afterwards HeldBytes is added again, under the lease's new Use if the body has become large.
         _reservedByUse[(int)lease.Use] -= lease.HeldBytes;
         bool fits = isAlone || Fits(use, lease.HeldBytes + bytes);
         if (fits)
@@ -282,7 +301,7 @@ internal sealed class MemoryLimiter : IDisposable
             return true;
         }
 
-        return _rejectedAt is { } rejectedAt && Time.GetElapsedTime(rejectedAt) < ScarcityPeriod;
+        return _lastRejectedAt is { } rejectedAt && Time.GetElapsedTime(rejectedAt) < ScarcityPeriod;
     }
 
     private void StartTimer()

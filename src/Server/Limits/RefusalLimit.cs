@@ -8,7 +8,10 @@ namespace Diststore.Server.Limits;
 /// </summary>
 internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
 {
-    /// <summary>The maximum number of addresses in a period. Further ones are treated as one address.</summary>
+    /// <summary>
+    /// The maximum number of addresses in a period. All further addresses are counted together, as if they were one
+    /// address.
+    /// </summary>
     public const int MaxAddresses = 1024;
 
     // Stands for all addresses beyond the maximum.
@@ -18,8 +21,8 @@ internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
     private readonly Dictionary<IPAddress, AddressState> _addresses = []; // guarded by _lock
 
     /// <summary>
-    /// Returns true if the caller should log this refusal. <paramref name="suppressed"/> is the number of earlier
-    /// refusals that were not logged, since the last logged one.
+    /// Returns true if the caller should log this refusal. <paramref name="suppressed"/> is the number of refusals that
+    /// were suppressed after the last logged one, not counting this refusal.
     /// </summary>
     public bool TryAdmit(IPAddress address, out int suppressed)
     {
@@ -47,7 +50,7 @@ internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
         }
     }
 
-    /// <summary>Returns the number of refusals since the last logged one, and counts from zero again.</summary>
+    /// <summary>Returns the number of suppressed refusals of an address, and resets that number to zero.</summary>
     public int TakeSuppressed(IPAddress address)
     {
         lock (_lock)

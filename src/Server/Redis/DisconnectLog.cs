@@ -5,15 +5,15 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Redis;
 
 /// <summary>
-/// Logs why clients are disconnected, each reason at most once a minute. Otherwise they could fill the log.
+/// Logs why clients are disconnected, each reason at most once a minute. Otherwise clients could fill the log.
 /// Thread-safe.
 /// </summary>
 internal sealed partial class DisconnectLog(TimeProvider time, ILogger<DisconnectLog> logger)
 {
     private static readonly TimeSpan LogPeriod = TimeSpan.FromMinutes(1);
 
-    // Each limit admits one line of the log in each period. It is for all clients together, so it gets IPAddress.None
-    // instead of the client's address.
+    // Each RefusalLimit admits one log line per period and address. All clients are passed as IPAddress.None, so they
+    // share that one line.
     private readonly RefusalLimit _setupLines = new(time, LogPeriod);
     private readonly RefusalLimit _pipelineLines = new(time, LogPeriod);
 

@@ -16,29 +16,29 @@ namespace Diststore.Server.Redis;
 
 /// <summary>
 /// Serves one connection: reads commands, lets its <see cref="Session"/> execute them, and sends the replies. While the
-/// client does not read, up to 1 MiB of replies is buffered. Then its commands are buffered within the memory limit,
-/// because some clients send all their commands (a pipeline) before they read. To "hold" bytes means to reserve them at
-/// the <see cref="MemoryLimiter"/>. Not thread-safe.
+/// client does not read, up to 1 MiB of replies is buffered. After that, the connection buffers the client's commands
+/// within the memory limit, because some clients send all their commands (a pipeline) before they read. To "hold" bytes
+/// means to reserve them at the <see cref="MemoryLimiter"/>. Not thread-safe.
 /// </summary>
 internal sealed class RedisConnection : IClient, IAsyncDisposable
 {
-    // Commands and replies may each use this many bytes beyond their reservation at the MemoryLimiter. That is about
-    // the size of the transport's buffers.
+    // Commands and replies may each use this many bytes beyond their reservation at the MemoryLimiter. The transport's
+    // buffers have a similar size.
     private const int ReservationExemptBytes = 32 * 1024;
 
-    // The limit for the backlog of one client, even if memory is left. The backlog is all its commands that wait in the
-    // session. Their total size must fit into an int.
+    // The limit for the backlog of one client, even if memory is left. The backlog is the commands that wait in the
+    // session. This limit keeps Session.WaitingBytes within an int.
     private const int MaxBacklogBytes = 1 << 30;
 
     /// <summary>
-    /// If the client reads no replies for this time, the connection begins to buffer its commands. Until then, TCP
-    /// slows down a client that sends faster than it reads, and its commands need no memory here.
+    /// If the client reads no replies for this time, the connection begins to buffer the client's commands. Until then,
+    /// TCP slows down a client that sends faster than it reads, so the unread commands need no memory in this process.
     /// </summary>
     public static readonly TimeSpan StallTime = TimeSpan.FromMilliseconds(500);
 
     /// <summary>
-    /// If there is no memory for more commands, the client must read some replies within this time. Without this
-    /// grace, a shortage of memory would also disconnect clients that read while they send.
+    /// If there is no memory for more commands, the client must read some replies within this time, or is disconnected.
+    /// Without this grace period, a shortage of memory would also disconnect clients that read while they send.
     /// </summary>
     public static readonly TimeSpan ReadGrace = TimeSpan.FromSeconds(1.5);
 
@@ -55,15 +55,15 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private MemoryLease? _replyMemory;
     private Task _sending = Task.CompletedTask; // writes earlier replies to the socket in the background
     private ITimer? _closeTimer; // aborts the connection after CloseTimeout
-    private TokenPrincipal? _principal; // the owner of the client's access token; null without a token
+    private TokenPrincipal? _principal; // the owner of the client's access token; null if the client has none
     private CancellationTokenRegistration _onRevoked; // aborts the connection if the access token is revoked
     private bool _isMinimumRateSuspended; // true while the session executes commands
     private bool _hasInputEnded; // true if the client sends no more, or the host is stopping
 
-    // True if the request that _tracked.TryBegin has begun stays open between commands. That is so for a client that
-    // subscribes or tracks keys. Otherwise it would count as idle, and a new connection could replace it.
+    // True if the request that _tracked.TryBeginRequest has begun stays open between commands, because the client
+    // subscribes or tracks keys. Otherwise ConnectionLimit would count this connection as idle, and could replace it.
     private bool _keepsRequestOpen;
-    private bool _isSubscriber; // true while ConnectionLimit counts it as a subscriber
+    private bool _isSubscriber; // true while ConnectionLimit counts this client as a subscriber
     private long _receivedAt; // the timestamp of the last input, from which the latency of commands is measured
     private long? _endingSince; // timestamp; set when the client has gone or the host is stopping
     private long _sentPieceCount; // rises with each piece of the replies that the socket accepts; interlocked
@@ -96,8 +96,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private bool MayHaveOutput => _session.Replies.Length > 0 || _session.Mailbox is not null;
 
     /// <summary>
-    /// Serves the client until it has gone, or the host stops. Commands that have already arrived still run, for about
-    /// <see cref="Backend.MaxWait"/>.
+    /// Serves the client until the client has gone or the host stops. Commands that have already arrived still run, for
+    /// about <see cref="Backend.MaxWait"/>.
     /// </summary>
     public async Task RunAsync()
     {
@@ -119,15 +119,15 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 }
             }
 
-            // Waits for the replies that are already being sent, begins to send the last ones, and waits for those.
+            // Waits for the replies that are already being sent, begins to send the last ones, and waits again.
             await WaitUntilSentAsync();
             await BeginSendingAsync();
             await WaitUntilSentAsync();
         }
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
         {
-            // The client has gone, or the connection was aborted: it was too slow, its token was revoked, or a new
-            // connection has replaced it.
+            // The client has gone, or the connection was aborted. The reasons for an abort are a slow client, a revoked
+            // access token, and a new connection that replaces this one.
         }
     }
 
@@ -159,7 +159,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             return false;
         }
 
-        // "default" is the user of Redis clients that send no name. Any other name must be that of the token.
+        // "default" is the user of Redis clients that send no name. Any other name must be the access token's name.
         if (name != "default" && name != principal?.Name)
         {
             return false;
@@ -173,8 +173,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public bool TryHoldReplies(int totalBytes) => TryHold(ref _replyMemory, totalBytes, MemoryUse.Response);
 
-    // One lease covers the session's commands and the incomplete command in the reader. For the memory limit, commands
-    // count like the small bodies of HTTP requests.
+    // One MemoryLease covers the session's commands and the incomplete command in the reader. For the memory limit,
+    // commands count like the small bodies of HTTP requests.
     public bool TryHoldCommands(int totalBytes) =>
         TryHold(ref _commandMemory, (long)totalBytes + _reader.HeldBytes, MemoryUse.SmallBody);
 
@@ -244,14 +244,15 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     private void SetPrincipal(TokenPrincipal? principal)
     {
-        // A subscriber that changes its token is disconnected. Otherwise it would keep the old token's channels.
+        // A subscriber that changes its access token is disconnected. Otherwise the subscriber would keep channels that
+        // only the old token allows.
         if (principal != _principal && _session.IsListening)
         {
             _connection.Abort();
         }
 
         _principal = principal;
-        // If the server requires no token, each client has all rights.
+        // If the server requires no access token, each client has all rights.
         Rights = _services.Tokens.AllowsEveryRequest ? Rights.Admin : RightsOf(principal);
         bool isAuthenticated = Rights != Rights.None;
         _tracked.IsAuthenticated = isAuthenticated;
@@ -276,8 +277,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private bool TryHoldIncompleteCommand(int incompleteBytes) =>
         TryHold(ref _commandMemory, _session.HeldBytes + incompleteBytes, MemoryUse.SmallBody);
 
-    // Adds the commands that have arrived to the session, until maxWaitingBytes wait there. Returns true if it has
-    // taken all input. If the session is closing, the input is dropped.
+    // Parses the input and passes the commands to the session, until Session.WaitingBytes reaches maxWaitingBytes.
+    // Returns true if all input was consumed. If the session is closing, the input is dropped.
     private bool Receive(ReadResult read, int maxWaitingBytes = Pipeline.MaxBytes)
     {
         _receivedAt = _services.Backend.Time.GetTimestamp();
@@ -300,7 +301,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
     }
 
-    // Parses commands from the buffer while there is room for them. Returns the number of bytes that it has consumed.
+    // Parses commands from the buffer while there is room for them. Returns the number of consumed bytes.
     private long TakeCommands(in ReadOnlySequence<byte> buffer, int maxWaitingBytes)
     {
         long taken = 0;
@@ -333,18 +334,19 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             return true;
         }
 
-        // Until the client has authenticated, each command runs before the next one is read, because it may be AUTH.
+        // Until the client has authenticated, each command runs before the next one is read, because the earlier
+        // command may be AUTH.
         if (!_reader.IsTrusted || _session.WaitingBytes >= maxWaitingBytes)
         {
             return false;
         }
 
         // The size of the next command is not known yet. MaxLineBytes covers an inline command, for which the reader
-        // reserves nothing. For any other command, the reader reserves memory as its arguments arrive.
+        // reserves nothing. For any other command, the reader reserves memory as the arguments arrive.
         return TryHoldCommands(_session.HeldBytes + RespReader.MaxLineBytes);
     }
 
-    // Executes all waiting commands. For ConnectionLimit, they count as one request of this connection.
+    // Executes all waiting commands. For ConnectionLimit, all these commands together count as one request.
     private async ValueTask ExecuteAsync()
     {
         if (!_keepsRequestOpen && !_tracked.TryBegin())
@@ -361,7 +363,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 SuspendMinimumRate();
                 await _session.ExecuteAsync();
                 ResumeMinimumRate();
-                DropCommandsIfEndIsOverdue();
+                DropCommandsIfClosingTakesTooLong();
                 await SendOrPostponeRepliesAsync();
                 ReleaseSurplusCommandMemory();
                 if (!_session.HasCommands)
@@ -385,9 +387,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         _services.Stats.OnEnded(_tracked);
     }
 
-    // If the client has gone or the host is stopping, the waiting commands get Backend.MaxWait, and are then dropped.
-    // Otherwise they could keep their memory, and delay a stop, for hours.
-    private void DropCommandsIfEndIsOverdue()
+    // If the client has gone or the host is stopping, the waiting commands may still run for Backend.MaxWait, and the
+    // rest is then dropped. Otherwise these commands could keep their memory, and delay a stop, for hours.
+    private void DropCommandsIfClosingTakesTooLong()
     {
         bool isEnding = _hasOutputEnded || _stopping.IsCancellationRequested;
         if (!isEnding || !_session.HasCommands)
@@ -427,7 +429,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
     }
 
-    // Begins to send the replies, unless they can wait for more.
+    // Begins to send the replies, unless TryPostponeReplies keeps them for a later send.
     private async ValueTask SendOrPostponeRepliesAsync()
     {
         RespWriter replies = _session.Replies;
@@ -441,13 +443,15 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         await BeginSendingAsync();
         if (!isReserved)
         {
-            // The replies have no memory of their own. So their commands' memory stays reserved until they are sent.
+            // The replies have no memory of their own. This wait keeps the caller from releasing the memory of the
+            // commands before the replies are sent.
             await WaitUntilSentAsync();
         }
     }
 
-    // Replies can wait while earlier ones are still being sent, if there is memory for them. A client without a token
-    // gets no such memory, because it could take all of it from other clients.
+    // Returns true if the replies may wait, because earlier replies are still being sent and memory is reserved for the
+    // waiting ones. A client that has not authenticated may not postpone replies, because it could use up the memory of
+    // all clients.
     private bool TryPostponeReplies()
     {
         int replyBytes = _session.Replies.Length;
@@ -456,27 +460,28 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             return false;
         }
 
-        // Adding the exempt bytes cancels the exemption in TryHold, so even short replies need a reservation here.
+        // TryHold grants ReservationExemptBytes without a reservation. Adding that amount here makes even short replies
+        // need a reservation.
         return TryHoldReplies(replyBytes + ReservationExemptBytes);
     }
 
-    // Waits until the earlier replies are sent, and then starts to send the current ones in the background.
+    // Waits until the earlier replies are sent, and then starts to send the current replies in the background.
     private async ValueTask BeginSendingAsync()
     {
         await _sending;
         RespWriter replies = _session.Replies;
 
-        // If memory is scarce, the lease of the commands requires a minimum transfer rate. Replies count for that rate
-        // too, because a client that has sent all its commands only reads.
+        // If memory is scarce, _commandMemory requires a minimum transfer rate. Replies count for that rate too,
+        // because a client that has sent all its commands only reads.
         _commandMemory?.ReportProgress(replies.Length);
         _sending = WriteToSocketAsync(replies.Written, _replyMemory);
         _replyMemory = null;
         replies.Clear();
     }
 
-    // Waits until the replies that are being sent have left. If the client reads none of them, this receives its
-    // commands meanwhile: it buffers them, or drops them if the session is closing. Otherwise a client that sends its
-    // whole pipeline before it reads would deadlock with the server.
+    // Waits until _sending completes. While the client reads no replies, this method receives the client's commands:
+    // they are buffered, or dropped if the session is closing. Otherwise a client that sends its whole pipeline before
+    // it reads would deadlock with the server.
     private async ValueTask WaitUntilSentAsync()
     {
         while (!_sending.IsCompleted && _reader.IsTrusted && !_hasInputEnded)
@@ -490,7 +495,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         await _sending;
     }
 
-    // Waits until the replies are sent, at most for the given time. Returns true if the client has read nothing of them
+    // Waits until the replies are sent, at most for the given time. Returns true if the client has read nothing
     // meanwhile.
     private async Task<bool> IsStalledAsync(TimeSpan wait)
     {
@@ -499,7 +504,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         return HasSentNothingSince(countBefore);
     }
 
-    // Returns true if replies are being sent, and no piece has left since _sentPieceCount had this value.
+    // Returns true if replies are being sent, and no piece has left since _sentPieceCount had the value of the
+    // argument.
     private bool HasSentNothingSince(long sentPieceCount) =>
         !_sending.IsCompleted && Interlocked.Read(ref _sentPieceCount) == sentPieceCount;
 
@@ -540,8 +546,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     }
 
     // Writes the replies in pieces, and then releases their memory. The caller may clear its RespWriter as soon as this
-    // returns a task. Short replies are one piece, which is copied before the first await. For long replies,
-    // RespWriter.Clear takes a new buffer and leaves the old one, which this method still reads, intact.
+    // method returns its task. Short replies are one piece, which is copied before the first await. For long replies,
+    // RespWriter.Clear takes a new buffer, so this method can go on reading the old buffer.
     private async Task WriteToSocketAsync(ReadOnlyMemory<byte> replies, MemoryLease? memory)
     {
         using (memory)
@@ -568,8 +574,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     {
         while (!read.IsCompleted)
         {
-            // Postponed replies can go when the earlier ones are sent. If there are none, the next output is a push. If
-            // the client has no mailbox either, there is nothing more to send.
+            // Postponed replies can go when _sending completes. Without postponed replies, the next output is a push.
+            // If the client has no mailbox either, there is nothing more to send.
             Task? canSend = _session.Replies.Length > 0 ? _sending : _session.Mailbox?.WaitAsync();
             if (canSend is null)
             {
@@ -585,8 +591,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 await Task.WhenAny(read, canSend);
             }
 
-            // RespWriter reuses its buffer only up to the size MaxKeptBytes. Taking half of that usually stays below
-            // this size, even if the buffer doubles. So a stream of pushes does not allocate a buffer for each send.
+            // RespWriter reuses its buffer only up to MaxKeptBytes, and a full buffer doubles. Pushes of half that size
+            // usually keep the buffer reusable. So a stream of pushes does not allocate a buffer for each send.
             _session.TakePushes(RespWriter.MaxKeptBytes / 2);
             if (_sending.IsCompleted)
             {
@@ -613,9 +619,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         _replyMemory?.ResumeEnforcingRate();
     }
 
-    // Increases the lease so that it covers totalBytes, which includes the bytes that it already holds. Opens the lease
-    // if there is none. Returns false if there is no memory. If memory is scarce, a client that holds some and
-    // transfers too little is disconnected.
+    // Increases the lease to totalBytes, which includes the bytes that the lease already holds. Opens the lease if it
+    // is null. Returns false at the memory limit. If memory is scarce, a client that has a lease and transfers too
+    // slowly is disconnected.
     private bool TryHold(ref MemoryLease? lease, long totalBytes, MemoryUse use)
     {
         long heldBytes = lease?.HeldBytes ?? 0;
@@ -634,8 +640,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             }
         }
 
-        // This reserves the whole total, without subtracting ReservationExemptBytes. So the total can grow by that much
-        // before this method needs the MemoryLimiter, and its lock, again.
+        // Reserves all of totalBytes, without subtracting ReservationExemptBytes. So the next calls return early until
+        // the total has grown by ReservationExemptBytes, and do not take the lock of the MemoryLimiter.
         return lease.TryGrowTo(totalBytes);
     }
 }

@@ -27,7 +27,7 @@ namespace Diststore.Server.Redis;
 
 /// <summary>A port for the Redis protocol.</summary>
 /// <param name="Endpoint">The address and the port.</param>
-/// <param name="ReadsCopies">If true, reads may return copies. Otherwise they return the newest value.</param>
+/// <param name="ReadsCopies">If true, reads may return copies. Otherwise reads return the newest value.</param>
 /// <param name="Certificates">If set, a connection that begins with a TLS handshake gets TLS.</param>
 /// <param name="RequiresTls">If true, connections without TLS are refused.</param>
 public sealed record RedisPort(
@@ -38,7 +38,8 @@ public sealed record RedisPort(
 );
 
 /// <summary>
-/// Adds the Redis protocol to a host that has the HTTP API. Both share tokens, limits, the audit log and statistics.
+/// Adds the Redis protocol to a host that has the HTTP API. Both protocols share access tokens, limits, the audit log
+/// and statistics.
 /// </summary>
 public static class RedisServer
 {
@@ -90,8 +91,9 @@ public static class RedisServer
         listen.Run(connection => ServeAsync(connection, services, port));
     }
 
-    // One port serves clients with and without TLS. The first byte of a connection decides. The next middleware is the
-    // TLS of UseHttps below, so a connection without TLS bypasses it and is served directly.
+    // One port serves clients with and without TLS. The first byte of a connection decides. serveWithTls is the
+    // middleware that UseHttps adds below. A connection without TLS bypasses that middleware and goes directly to
+    // ServeAsync.
     private static void UseTlsOnDemand(ListenOptions listen, RedisPort port, CertificateFiles certificates)
     {
         IServiceProvider services = listen.ApplicationServices;

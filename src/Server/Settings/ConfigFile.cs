@@ -11,7 +11,7 @@ internal static class ConfigFile
     private const int MaxBytes = 1 << 20;
 
     /// <summary>Reads a file, which can be a pipe.</summary>
-    /// <param name="source">The subject of an error such as "--config names PATH, which ...".</param>
+    /// <param name="source">The origin of the path, such as "--config". Errors begin with this text.</param>
     /// <param name="path">The file.</param>
     public static IConfiguration Read(string source, string path)
     {

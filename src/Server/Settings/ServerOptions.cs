@@ -4,7 +4,7 @@ using Diststore.Server.Limits;
 
 namespace Diststore.Server.Settings;
 
-/// <summary>Settings of the HTTP API. The Redis ports use its name, tokens and limits too.</summary>
+/// <summary>Settings of the HTTP API. The Redis ports use the same name, access tokens and limits.</summary>
 public sealed class ServerOptions
 {
     /// <summary>Allows any host in <see cref="AllowedHosts"/>.</summary>
@@ -18,7 +18,7 @@ public sealed class ServerOptions
     private const int MaxHosts = 64;
 
     /// <summary>
-    /// The name of this node or gateway. It must equal the name that its results of reads and writes carry.
+    /// The name of this node or gateway. It must equal the node name in the results of this process's reads and writes.
     /// </summary>
     public string Name { get; set; } = "";
 
@@ -26,8 +26,8 @@ public sealed class ServerOptions
     public int MaxValueBytes { get; set; } = 4 * 1024 * 1024;
 
     /// <summary>
-    /// Bearer tokens (RFC 6750) with all rights. If there are any, here or in <see cref="TokensFile"/>, requests
-    /// without one return 401. Only <c>/health/*</c> and <c>/openapi/*</c> need none.
+    /// Bearer tokens (RFC 6750) with all rights. If this list has a token or <see cref="TokensFile"/> is set, requests
+    /// without a valid token return 401. Only <c>/health/*</c> and <c>/openapi/*</c> need no token.
     /// </summary>
     public IReadOnlyList<string> Tokens { get; set; } = [];
 
@@ -45,35 +45,37 @@ public sealed class ServerOptions
 
     /// <summary>
     /// The maximum number of connections; default 10,000. At the limit the connection that has been idle longest is
-    /// closed, or the new one if none is idle.
+    /// closed, or the new connection if no connection is idle.
     /// </summary>
     public int MaxConnections { get; set; } = 10_000;
 
     /// <summary>
-    /// The maximum memory for request bodies and responses, in bytes; default 256 MiB. Beyond it requests return 503.
-    /// It must be at least four times <see cref="MaxValueBytes"/>.
+    /// The maximum memory for request bodies and responses, in bytes; default 256 MiB. Beyond this limit, requests
+    /// return 503. The limit must be at least four times <see cref="MaxValueBytes"/>.
     /// </summary>
     public long MaxBytesInFlight { get; set; } = 256L * 1024 * 1024;
 
     /// <summary>
     /// The maximum number of change streams, which are responses to watchers of the change feed; default 1,000. Further
-    /// ones return 503.
+    /// watchers get 503.
     /// </summary>
     public int MaxChangeStreams { get; set; } = 1000;
 
     /// <summary>
-    /// The maximum memory for changes that are being sent, in bytes; default 64 MiB. At the limit the slowest streams
-    /// are ended. A single page can exceed the limit.
+    /// The maximum memory for the changes that change streams are sending, in bytes; default 64 MiB. At the limit the
+    /// slowest streams are ended. A single page can exceed the limit.
     /// </summary>
     public long MaxWatchedBytes { get; set; } = 64L << 20;
 
-    /// <summary>True if requests need a token.</summary>
+    /// <summary>True if requests need an access token.</summary>
     internal bool HasTokens => Tokens.Count > 0 || TokensFile is not null;
 
     /// <summary>The maximum duration of a TLS handshake.</summary>
     internal TimeSpan TlsHandshakeTimeout { get; set; } = TimeSpan.FromSeconds(5);
 
-    /// <summary>The maximum number of listings of a node's keys (<c>/list</c>). Further ones return 503.</summary>
+    /// <summary>
+    /// The maximum number of concurrent listings of a node's keys (<c>/list</c>). Further listings return 503.
+    /// </summary>
     internal int MaxNodeListings { get; set; } = 256;
 
     /// <summary>The maximum time for which a running listing retries while the node is busy.</summary>
@@ -84,16 +86,16 @@ public sealed class ServerOptions
     /// </summary>
     internal TimeSpan ChangeHoldGrace { get; set; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>The maximum time for which a stream waits for memory.</summary>
+    /// <summary>The maximum time for which a change stream waits for memory.</summary>
     internal TimeSpan ChangeMemoryTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>The maximum time between two messages of a stream.</summary>
+    /// <summary>The maximum time between two messages of a change stream.</summary>
     internal TimeSpan ChangeHeartbeat { get; set; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>The time after which a stream is ended if its client reads nothing.</summary>
+    /// <summary>The time after which a change stream is ended if its client reads nothing.</summary>
     internal TimeSpan ChangeReadTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>The maximum time for which a stream continues without a response from the primary.</summary>
+    /// <summary>The maximum time for which a change stream continues without a response from the primary.</summary>
     internal TimeSpan ChangeSourceTimeout { get; set; } = TimeSpan.FromSeconds(30);
 
     /// <summary>The maximum length of a form in bytes. Percent-encoding can triple the length of a value.</summary>
@@ -101,8 +103,8 @@ public sealed class ServerOptions
 
     /// <summary>
     /// Returns the value of <see cref="AllowedHosts"/> for a server. If the operator has set
-    /// <paramref name="allowed"/>, the listening address is added, because health checks use it. Otherwise a server on
-    /// a loopback address allows <c>localhost</c> and its node's name, and any other server allows any host.
+    /// <paramref name="allowed"/>, the listening address is added, because health checks use that address. Otherwise a
+    /// server on a loopback address allows <c>localhost</c> and its node's name, and any other server allows any host.
     /// </summary>
     public static IReadOnlyList<string> HostsOf(IPAddress listening, string node, IReadOnlyList<string>? allowed = null)
     {

@@ -54,7 +54,7 @@ internal static class SettingsBinder
         string property = segments[1];
         if (segments.Length == 3 && !segments[2].All(char.IsAsciiDigit))
         {
-            // Below Security, the third segment may be a misplaced secret. So the error leaves it out.
+            // Below Security, the third segment may be a misplaced secret. So the error leaves that segment out.
             if (section.Equals("Security", StringComparison.OrdinalIgnoreCase))
             {
                 throw Invalid($"{section}:{property}", "It has no settings below it.");
@@ -73,7 +73,8 @@ internal static class SettingsBinder
         }
         catch (InvalidOperationException exception)
         {
-            // The binder reports an unknown property without an inner exception. It wraps the error of a converter.
+            // The binder reports an unknown property without an inner exception. If a converter has failed, the
+            // converter's error is the inner exception.
             throw exception.InnerException switch
             {
                 null => Unknown(name),
@@ -83,7 +84,8 @@ internal static class SettingsBinder
         }
     }
 
-    // For the types that the binder converts itself. Sizes and times have converters with their own messages.
+    // Describes the values of a property whose type .NET's binder converts itself. Sizes and times have converters with
+    // their own messages.
     private static string DescribeValidValues(object options, string propertyName)
     {
         PropertyInfo[] properties = options.GetType().GetProperties();

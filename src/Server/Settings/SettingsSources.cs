@@ -2,7 +2,7 @@ using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Server.Settings;
 
-/// <summary>Reads all sources of settings. Later ones override earlier ones.</summary>
+/// <summary>Reads all sources of settings. Later sources override earlier sources.</summary>
 internal static class SettingsSources
 {
     /// <summary>Returns the configuration. <paramref name="path"/> is the value of <c>--config</c>.</summary>
@@ -43,7 +43,7 @@ internal static class SettingsSources
     public static bool IsKnownSection(string name) => name.ToUpperInvariant() is "DISTSTORE" or "LOGGING";
 
     // Returns all settings of a source, to copy them. AddConfiguration is not used, because it would skip empty values.
-    // Then an empty Security:Tokens would leave the API open, but it must be an error.
+    // An empty Security:Tokens would then leave the API open, instead of causing an error.
     private static IEnumerable<KeyValuePair<string, string?>> ValuesOf(IConfiguration source) =>
         source.AsEnumerable().Where(static setting => setting.Value is not null);
 

@@ -11,8 +11,8 @@ internal sealed class JoinRefusedException(string message) : Exception(message);
 
 /// <summary>
 /// Ensures that no other live node has the name or the store id of this node, for example after a data directory was
-/// copied. A silo with this node's name may also be a former incarnation that is dead, but not yet declared so. So only
-/// a reply to a ping proves a duplicate; without a reply, the check waits and tries again.
+/// copied. A silo with this node's name may also be a former incarnation that is dead, but not yet declared dead. So
+/// only a reply to a ping proves a duplicate; without a reply, the check waits and tries again.
 /// </summary>
 internal sealed class DuplicateNodeCheck(
     IGrainFactory grains,
@@ -23,19 +23,19 @@ internal sealed class DuplicateNodeCheck(
     TimeProvider time
 )
 {
-    /// <summary>The limit for waiting until a former incarnation of this node has ended or is declared dead.</summary>
+    /// <summary>The longest wait for a former incarnation of this node to end, or to be declared dead.</summary>
     public static readonly TimeSpan FormerIncarnationTimeout = TimeSpan.FromSeconds(30);
 
-    // A node of another name that does not reply may have the same store id. After this time, the check ignores it,
-    // because a live node would have replied by then.
+    // If a node with another name does not reply, its store id is unknown and could equal this node's. After this time,
+    // the check ignores such a node, because a live node would have replied by then.
     private static readonly TimeSpan SilenceTimeout = TimeSpan.FromSeconds(5);
 
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan WatchPeriod = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>Returns when this node may take part.</summary>
-    /// <exception cref="JoinRefusedException">Another node has its name or its store.</exception>
+    /// <summary>Returns when this node may join the cluster.</summary>
+    /// <exception cref="JoinRefusedException">Another node has this node's name or store id.</exception>
     public async Task RunAsync(CancellationToken stopping)
     {
         long startedAt = time.GetTimestamp();
@@ -58,9 +58,9 @@ internal sealed class DuplicateNodeCheck(
     }
 
     /// <summary>
-    /// Repeats the check for the name while the node runs, because nodes that join together may miss each other.
-    /// Returns the error message if this node must give up its name, or null when <paramref name="stopping"/> is
-    /// cancelled.
+    /// While the node runs, keeps checking for another node with the same name, because two nodes that join at the same
+    /// time may not see each other in <see cref="RunAsync"/>. Returns the error message if this node must give up its
+    /// name, or null when <paramref name="stopping"/> is cancelled.
     /// </summary>
     public async Task<string?> WatchAsync(CancellationToken stopping)
     {
@@ -87,21 +87,22 @@ internal sealed class DuplicateNodeCheck(
         return null;
     }
 
-    // Looks once for another node with this node's name or store id. Returns null if this node may take part.
+    // Looks once for another node with this node's name or store id. Returns null if this node may join.
     private async Task<Problem?> FindDuplicateAsync(bool ignoresSilentNodes)
     {
         MemberSet current = members.Current;
         Problem? nameProblem = null;
         foreach (SiloAddress duplicate in current.DuplicateSilos)
         {
-            // A running node always keeps its name. Of two nodes that are starting, the one that joined first keeps it.
+            // A running node always keeps its name. Of two nodes that are starting, the one that joined first keeps the
+            // name.
             PingReply? reply = await PingAsync(MemberSet.KeyOf(duplicate));
             if (reply is { IsStarting: true } && !HasPrecedenceOverThisNode(duplicate))
             {
                 continue;
             }
 
-            // The name may soon be free: the other node may be leaving, or be dead and not yet declared so.
+            // The name may soon be free: the other node may be leaving, or be dead and not yet declared dead.
             bool isRunning = reply is { IsLeaving: false };
             nameProblem = new Problem(NameTakenMessage(duplicate), IsCertain: isRunning);
             if (isRunning)
@@ -141,15 +142,15 @@ internal sealed class DuplicateNodeCheck(
         );
     }
 
-    // Returns true if the other silo, and not this one, may keep the name that both have.
+    // Of two silos with the same name, only one may keep the name. Returns true if that is the other silo.
     private bool HasPrecedenceOverThisNode(SiloAddress other) => MemberSet.HasPrecedenceOver(other, local.SiloAddress);
 
     private string NameTakenMessage(SiloAddress duplicate) =>
         $"Another node named {node.Name} runs at {duplicate.Endpoint}. "
         + "Stop it, or set Diststore:Node:Name to another name.";
 
-    // Returns null if there is no reply. The grain key is a node's name, or comes from MemberSet.KeyOf, which addresses
-    // one of several silos with the same name.
+    // Returns null if there is no reply. grainKey is normally a node's name. To address one of several silos with the
+    // same name, pass the result of MemberSet.KeyOf.
     private async Task<PingReply?> PingAsync(string grainKey)
     {
         try
@@ -158,11 +159,11 @@ internal sealed class DuplicateNodeCheck(
         }
         catch (Exception)
         {
-            // The membership decides whether the node is dead.
+            // A failed ping does not prove that the other node is dead. Only Orleans' membership decides that.
             return null;
         }
     }
 
-    // A reason why this node may not take part. If it is not certain, it may go away, so RunAsync checks again.
+    // A reason why this node may not join. If IsCertain is false, the problem may go away, so RunAsync checks again.
     private sealed record Problem(string Message, bool IsCertain);
 }

@@ -16,8 +16,8 @@ internal static class FileRights
         }
     }
 
-    // Sets the permission bits that new files do not get. Despite its name, System32 also has an effect on Unix: the
-    // runtime then does not look for the library in the program's folder.
+    // Sets the permission bits that new files do not get. DllImportSearchPath.System32 also has an effect on Unix: the
+    // runtime then does not look for libc in the program's folder.
     [DllImport("libc", EntryPoint = "umask")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
     private static extern int SetMask(int mask);

@@ -10,12 +10,12 @@ namespace Diststore.Silo.Hosting;
 /// <summary>The nodes of the process: one, or several with <c>--nodes</c>.</summary>
 internal sealed class NodeGroup : IAsyncDisposable
 {
-    private readonly NodeSupervisor[] _nodes;
+    private readonly NodeSupervisor[] _supervisors;
     private volatile bool _hasNodeFailedPermanently;
 
     /// <summary>
-    /// Opens the stores of the nodes. The caller disposes <paramref name="logs"/> and <paramref name="console"/> after
-    /// the group.
+    /// Opens the stores of the nodes. The caller must dispose this group first, and then <paramref name="logs"/> and
+    /// <paramref name="console"/>.
     /// </summary>
     public NodeGroup(StartupOptions options, NodeLogs logs, Clustering clustering, ConsoleLog console)
     {
@@ -46,14 +46,14 @@ internal sealed class NodeGroup : IAsyncDisposable
             throw;
         }
 
-        _nodes = [.. nodes];
+        _supervisors = [.. nodes];
     }
 
     /// <summary>The combined health of all nodes. Thread-safe.</summary>
     public ServiceState State =>
         ServiceState.Of(
-            _nodes.Select(static node => node.NotReadyReason).FirstOrDefault(static reason => reason is not null),
-            _nodes.Select(static node => node.NotWritableReason).FirstOrDefault(static reason => reason is not null)
+            _supervisors.Select(static node => node.NotReadyReason).FirstOrDefault(static reason => reason is not null),
+            _supervisors.Select(static node => node.NotWritableReason).FirstOrDefault(static reason => reason is not null)
         );
 
     /// <summary>
@@ -62,7 +62,7 @@ internal sealed class NodeGroup : IAsyncDisposable
     /// </summary>
     public async Task<bool> IsAliveAsync()
     {
-        await Task.WhenAll(_nodes.Select(static node => node.PingAsync()));
+        await Task.WhenAll(_supervisors.Select(static node => node.PingAsync()));
         return !_hasNodeFailedPermanently;
     }
 
@@ -72,7 +72,7 @@ internal sealed class NodeGroup : IAsyncDisposable
     /// </summary>
     public async Task StartAsync(CancellationToken stop)
     {
-        foreach (NodeSupervisor node in _nodes)
+        foreach (NodeSupervisor node in _supervisors)
         {
             await node.StartAsync(stop);
         }
@@ -85,19 +85,19 @@ internal sealed class NodeGroup : IAsyncDisposable
     {
         using var endSupervision = CancellationTokenSource.CreateLinkedTokenSource(stop);
 
-        // Each of these tasks restarts its node after a failure. It ends only if it is cancelled, or if its node may
-        // not join the cluster again.
-        Task[] supervisions = [.. _nodes.Select(node => node.RestartOnFailureAsync(endSupervision.Token))];
+        // Each of these tasks restarts its node after a failure. A task ends only if it is cancelled, or if its node is
+        // refused when it rejoins the cluster.
+        Task[] supervisions = [.. _supervisors.Select(node => node.RestartOnFailureAsync(endSupervision.Token))];
         Task firstEnded = await Task.WhenAny(supervisions);
         _hasNodeFailedPermanently = !stop.IsCancellationRequested;
         await endSupervision.CancelAsync();
         await Task.WhenAll(supervisions).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        foreach (NodeSupervisor node in _nodes.Reverse())
+        foreach (NodeSupervisor node in _supervisors.Reverse())
         {
             await node.StopAsync();
         }
 
-        await firstEnded; // throws if that node has failed
+        await firstEnded; // throws if a node has failed permanently
     }
 
     private static NodeStore OpenStore(
@@ -120,5 +120,5 @@ internal sealed class NodeGroup : IAsyncDisposable
     }
 
     public async ValueTask DisposeAsync() =>
-        await Task.WhenAll(_nodes.Select(static node => node.DisposeAsync().AsTask()));
+        await Task.WhenAll(_supervisors.Select(static node => node.DisposeAsync().AsTask()));
 }

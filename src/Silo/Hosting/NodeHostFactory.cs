@@ -22,17 +22,19 @@ namespace Diststore.Silo.Hosting;
 /// <summary>Builds the host of one node: its silo, its sockets and its HTTP API.</summary>
 internal static class NodeHostFactory
 {
-    // Bounds an orderly stop: HTTP requests in flight, the transfer of the node's roles, and the silo's leaving.
+    // The time limit of an orderly stop, in which the node finishes its HTTP requests, hands over its roles, and leaves
+    // the membership.
     public static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(30);
 
     // Gateways also route calls for other nodes through this silo. A stopping silo waits this long, so that the
-    // responses to such calls still reach the gateways. Otherwise the outcome of a write would be unknown. A write can
-    // wait for the other master for Masters:ReplyTimeout, so this time exceeds that setting's default.
+    // responses to such calls still reach the gateways. Otherwise the outcome of a write would be unknown.
+    // GatewayDrainTime is longer than the default of Masters:ReplyTimeout, because a write can wait that long for the
+    // other master.
     private static readonly TimeSpan GatewayDrainTime = TimeSpan.FromSeconds(2);
 
     /// <summary>
     /// Builds the host of the node, without starting it. When the host starts, it stops <paramref name="outageServer"/>
-    /// just before it listens on the HTTP port itself.
+    /// and then takes over the HTTP port.
     /// </summary>
     public static async Task<WebApplication> BuildAsync(
         SiloSettings settings,
@@ -45,7 +47,8 @@ internal static class NodeHostFactory
         OutageServer outageServer
     )
     {
-        // Hosted services start in this order and stop in reverse. Kestrel starts last and stops first.
+        // Hosted services start in the order in which they are added below, and stop in reverse. Kestrel starts last
+        // and stops first.
         WebApplicationBuilder builder = CreateBuilder(configuration, console);
         builder.Services.AddSingleton(events);
         builder.UseOrleans(silo => AddSilo(silo, settings, store, clustering, fault));
@@ -57,8 +60,9 @@ internal static class NodeHostFactory
         WebApplication app = builder.Build();
         try
         {
-            // LocalSilo must read the membership table before anything reads the silo's address. The first read of the
-            // address fixes its generation, a number that must exceed those of this node's former incarnations.
+            // LocalSilo must read the membership table before anything reads the silo's address. The address contains a
+            // generation number, which is chosen when the address is first read. That number must exceed the
+            // generations of this node's former incarnations.
             var membership = app.Services.GetRequiredService<IMembershipTable>();
             await app.Services.GetRequiredService<LocalSilo>().ObserveFormerIncarnationsAsync(membership);
         }
@@ -70,7 +74,8 @@ internal static class NodeHostFactory
 
         var node = app.Services.GetRequiredService<Node>();
 
-        // HTTP stops before the node does, so the node must report that it stops as soon as the host begins to stop.
+        // The HTTP server stops before Node.StopAsync is called. So the node must report itself as not ready earlier,
+        // as soon as the host begins to stop.
         app.Lifetime.ApplicationStopping.Register(node.ReportStopping);
         app.UseDiststore();
         return app;
@@ -105,7 +110,7 @@ internal static class NodeHostFactory
 
     private static void AddLifetime(IServiceCollection services)
     {
-        // The process handles Ctrl-C, not the hosts.
+        // StopSignals handles Ctrl-C for the whole process, so a host must not handle it.
         services.AddSingleton<IHostLifetime, NoLifetime>();
         services.Configure<HostOptions>(static options => options.ShutdownTimeout = ShutdownTimeout);
     }
@@ -218,7 +223,8 @@ internal static class NodeHostFactory
         builder.Services.AddDiststoreHttp(settings.ApplyTo);
     }
 
-    // Stops the outage server, so that Kestrel can bind the port. It is the last service that starts before Kestrel.
+    // Stops the outage server, so that Kestrel can bind the port. PortHandover is the last hosted service that starts
+    // before Kestrel.
     private sealed class PortHandover(OutageServer outageServer) : IHostedService
     {
         public Task StartAsync(CancellationToken cancellationToken) => outageServer.StopAsync();
@@ -227,8 +233,9 @@ internal static class NodeHostFactory
     }
 
     /// <summary>
-    /// Gives the outage server, which has no <c>/metrics</c>, a meter that is not exported. If it used the names of the
-    /// node's meters, disposing them would also end the export of the node's metrics.
+    /// Gives the outage server, which has no <c>/metrics</c>, a meter that is not exported. Otherwise the outage server
+    /// would create meters with the same names as the node's, and disposing those meters would also end the export of
+    /// the node's metrics.
     /// </summary>
     private sealed class UnexportedMeters : IMeterFactory
     {

@@ -13,7 +13,9 @@ internal sealed class NodeLogs(StartupOptions options, ConsoleLog console) : IDi
 {
     private readonly NodeLog[] _logs = [.. options.Nodes.Select(node => Create(node.Node.Name, console))];
 
-    /// <summary>The log for everything that the nodes share. It is the log of the first node.</summary>
+    /// <summary>
+    /// The log for the parts that belong to the whole process, such as the voter. They use the first node's log.
+    /// </summary>
     public NodeLog Process => _logs[0];
 
     /// <summary>The log of the node at this index of <see cref="StartupOptions.Nodes"/>.</summary>

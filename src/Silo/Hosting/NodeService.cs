@@ -9,8 +9,8 @@ namespace Diststore.Silo.Hosting;
 internal delegate void NodeFailureHandler(Exception exception);
 
 /// <summary>
-/// Starts the node after its silo has joined, and stops it before the silo leaves. Without its silo, a stopping master
-/// could not hand its role over to another node.
+/// Starts the node after its silo has joined the membership, and stops the node before the silo leaves. Without its
+/// silo, a stopping master could not hand its role over to another node.
 /// </summary>
 internal sealed partial class NodeService(
     Node node,
@@ -59,7 +59,7 @@ internal sealed partial class NodeService(
 
     public void Dispose() => _stopping.Dispose();
 
-    // Runs until the node stops. Ends the node if another node turns out to have its name, and the right to keep it.
+    // Runs until the node stops. Reports a failure of this node if another node has the same name and takes precedence.
     private async Task FailOnDuplicateNameAsync()
     {
         if (await duplicateCheck.WatchAsync(_stopping.Token) is { } problem)

@@ -20,7 +20,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
     private readonly ILogger<RocksStore> _storeLogger;
     private readonly ILogger<NodeStore> _logger;
     private readonly EventRecorder _events;
-    private bool _isClosed; // Current is closed or closing, and no new store has replaced it yet
+    private bool _isClosed; // the store in Current is closed or closing, and has not been replaced yet
 
     private NodeStore(HostedNodeSettings settings, TimeProvider time, ILoggerFactory loggers, EventRecorder events)
     {
@@ -146,7 +146,8 @@ internal sealed partial class NodeStore : IAsyncDisposable
         }
         catch (StoreFailedException)
         {
-            // The failed store ends the node. The entries are copied when the store is reopened.
+            // The new store has failed, so NodeSupervisor will restart the node. The entries are copied when the store
+            // is reopened.
         }
     }
 
@@ -160,12 +161,13 @@ internal sealed partial class NodeStore : IAsyncDisposable
         {
             quarantine.MarkDamagedForQuarantine(exception.Message);
 
-            // Opening moves the marked store into the quarantine, as the last one there, and creates an empty store.
-            RocksStore empty = RocksStore.Open(options);
+            // RocksStore.Open now moves the marked store into the quarantine, and creates an empty store. The moved
+            // store is then the last item of quarantine.All.
+            RocksStore emptyStore = RocksStore.Open(options);
             string folder = quarantine.PathOf(quarantine.All[^1]);
             LogQuarantined(_logger, _settings.Name, folder, exception.Message);
             _events.StoreDamaged(exception.Message, folder);
-            return empty;
+            return emptyStore;
         }
     }
 

@@ -11,8 +11,8 @@ namespace Diststore.Silo.Hosting;
 
 /// <summary>
 /// Keeps one node running. The node runs in a .NET <em>host</em>, together with its silo and its HTTP server. If the
-/// cluster declares the silo dead, or the store fails, the supervisor starts a new host on the same store. In the
-/// masters' view that is a new incarnation.
+/// cluster declares the silo dead, or the store fails, the supervisor starts a new host on the same store. Each new
+/// host is a new incarnation of the node.
 /// </summary>
 internal sealed partial class NodeSupervisor : IAsyncDisposable
 {
@@ -27,10 +27,10 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     // If a start takes longer, the supervisor logs that the node has not joined yet.
     private static readonly TimeSpan SlowStartThreshold = TimeSpan.FromSeconds(10);
 
-    // Limits the abort of a host, and the disposal of any host.
+    // The time limit for aborting a host, and also for disposing a host.
     private static readonly TimeSpan AbortOrDisposeTimeout = TimeSpan.FromSeconds(15);
 
-    // Limits an orderly stop. It is longer than the host's own timeout, so that the host's expires first.
+    // The time limit of an orderly stop. It has a margin, so that the host's own ShutdownTimeout expires first.
     private static readonly TimeSpan OrderlyStopTimeout = NodeHostFactory.ShutdownTimeout + TimeSpan.FromSeconds(2);
 
     private readonly SiloSettings _settings;
@@ -78,7 +78,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     /// <summary>The reason why the node refuses writes, or <see langword="null"/>. Thread-safe.</summary>
     public string? NotWritableReason => _node?.Availability.Reason;
 
-    /// <summary>Returns after the node's scheduler has run a task, or at once without a host. Thread-safe.</summary>
+    /// <summary>Returns after the node's scheduler has run a task, or at once if no host runs. Thread-safe.</summary>
     public async Task PingAsync()
     {
         if (_node is { } node)
@@ -90,8 +90,8 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     }
 
     /// <summary>
-    /// Starts the node. Also returns normally if the disk is full, or if the node fails or the voters stop answering
-    /// during the start. That is recorded as a failure, after which <see cref="RestartOnFailureAsync"/> starts the node
+    /// Starts the node. Three problems during the start do not throw: the disk is full, the node fails, or the voters
+    /// stop answering. Each is recorded as a failure, so that <see cref="RestartOnFailureAsync"/> starts the node
     /// again.
     /// </summary>
     /// <exception cref="ConfigurationException">The node cannot start.</exception>
@@ -110,14 +110,15 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
         catch (Exception exception) when (exception.GetBaseException() is MetadataUnavailableException)
         {
-            // The voters answered in WaitForVotersAsync, so they will probably return. The node is restarted then.
+            // The voters answered in WaitForVotersAsync, so they will probably answer again. Reporting a failure makes
+            // RestartOnFailureAsync repeat the start.
             _fault.Report(RootMessageOf(exception));
         }
         catch (Exception exception)
             when (exception.GetBaseException() is OperationCanceledException && _fault.Reason.IsCompleted)
         {
-            // The node has failed while its host started, for instance because it quarantines its store.
-            // RestartOnFailureAsync reports that.
+            // The node has failed while its host started, for instance because it quarantines its store. _fault holds
+            // the reason, and RestartOnFailureAsync logs it.
         }
         catch (Exception exception)
             when (exception is not (ConfigurationException or JoinRefusedException) && !stop.IsCancellationRequested)
@@ -127,7 +128,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     }
 
     /// <summary>Restarts the node whenever it fails, until <paramref name="stop"/> is cancelled.</summary>
-    /// <exception cref="JoinRefusedException">The node may not join the cluster again.</exception>
+    /// <exception cref="JoinRefusedException">The node was refused when it rejoined the cluster.</exception>
     public async Task RestartOnFailureAsync(CancellationToken stop)
     {
         TimeSpan pause = TimeSpan.Zero;
@@ -168,8 +169,9 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         await _store.DisposeAsync();
     }
 
-    // Returns the reason why the silo failed, or null if "stop" is cancelled. In the first call, lastFailure is null,
-    // and StartAsync has started the host already. Later calls reopen the store and start a new host.
+    // Waits until the node fails, and returns the reason. Returns null if "stop" is cancelled. In the first call,
+    // lastFailure is null, and StartAsync has started the host already. Later calls reopen the store and start a new
+    // host.
     private async Task<Exception?> RunUntilFailureAsync(Exception? lastFailure, CancellationToken stop)
     {
         try
@@ -194,7 +196,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
                 return null;
             }
 
-            // A reported fault is the cause, and the exception only its consequence.
+            // If _fault holds a reason, return that reason. The caught exception is then only a consequence.
             if (_fault.Reason.IsCompleted)
             {
                 return await _fault.Reason;
@@ -243,24 +245,25 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             _outageServer
         );
 
-        // A host also stops by itself if one of its services fails. The local copy ensures that a late report of this
-        // host does not reach the SiloFault of the next host.
-        SiloFault fault = _fault;
-        _host.Lifetime.ApplicationStopping.Register(() => fault.Report("its host has stopped"));
+        // A host also stops by itself if one of its services fails. The callback captures the present value of _fault,
+        // so that a late call cannot report to the SiloFault of the next host.
+        SiloFault faultOfThisHost = _fault;
+        _host.Lifetime.ApplicationStopping.Register(() => faultOfThisHost.Report("its host has stopped"));
         try
         {
             await AwaitStartAndLogIfSlowAsync(_host.StartAsync(stop).WaitAsync(stop));
             _node = _host.Services.GetRequiredService<Node>();
         }
-        catch (Exception exception) when (exception is JoinRefusedException || IsStoppingAfterJoin(_host, stop))
+        catch (Exception exception) when (exception is JoinRefusedException || IsStopRequestedAfterJoin(_host, stop))
         {
-            // The silo has joined the membership already and must leave it. Otherwise the node would count as down.
+            // The silo has joined the membership already. An orderly stop makes the silo leave; otherwise the node
+            // would count as down.
             await EndHostAsync(orderly: true);
             throw;
         }
     }
 
-    private static bool IsStoppingAfterJoin(WebApplication host, CancellationToken stop) =>
+    private static bool IsStopRequestedAfterJoin(WebApplication host, CancellationToken stop) =>
         stop.IsCancellationRequested
         && host.Services.GetRequiredService<ISiloStatusOracle>().CurrentStatus == SiloStatus.Active;
 
@@ -292,7 +295,8 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
     private async Task StopHostAsync(WebApplication host, bool orderly)
     {
-        // With a cancelled token the host skips the steps of an orderly stop, which need the cluster.
+        // If its cancellation token is already cancelled, host.StopAsync skips the steps of an orderly stop, which need
+        // the cluster.
         var skipOrderlyStop = new CancellationToken(canceled: !orderly);
         TimeSpan timeout = orderly ? OrderlyStopTimeout : AbortOrDisposeTimeout;
         try
@@ -301,11 +305,12 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
         catch (OperationCanceledException) when (!orderly)
         {
-            // Expected with a cancelled token.
+            // Expected, because skipOrderlyStop is cancelled.
         }
     }
 
-    // Logs an exception instead of throwing it. Otherwise it would hide the reason why the node ended.
+    // Runs a step of ending the host, and only logs an exception of that step. If the exception were thrown, it would
+    // hide the reason why the node ended.
     private async Task RunAndLogFailureAsync(Func<Task> step)
     {
         try

@@ -12,7 +12,9 @@ using Diststore.Storage.Files;
 
 namespace Diststore.Silo.Hosting;
 
-/// <summary>Runs an operation on a backup, the voters or the data of a stopped node.</summary>
+/// <summary>
+/// Runs an operation that starts no node: on a backup, on the voters, or on the data of a stopped node.
+/// </summary>
 internal static class OfflineOperations
 {
     /// <summary>Runs the request and returns the text for the operator.</summary>
@@ -96,7 +98,7 @@ internal static class OfflineOperations
         report += $" The new cluster starts with {FormatCount(store.State.Entries)} {unit}.";
         if (settings.Cluster.Join.Count == 0)
         {
-            // The only voter is in memory, so the voters have no former view that must be replaced.
+            // Without Cluster:Join, the only voter keeps its state in memory. So no former view has to be replaced.
             return report;
         }
 
@@ -106,18 +108,18 @@ internal static class OfflineOperations
             + "Then start all nodes. The others sync from this one.";
     }
 
-    private static string DescribeRestore(string? file, SiloSettings settings)
+    private static string DescribeRestore(string? backupFile, SiloSettings settings)
     {
-        // Call StoreExists even if no backup is named, because it throws if a running node uses the store.
+        // StoreExists throws if a running node uses the store. So it is called even if its result is not needed.
         bool storeExists = StoreExists(settings);
-        if (file is null)
+        if (backupFile is null)
         {
             return $"This begins a new cluster with the store in {settings.DataPath}.";
         }
 
-        BackupInfo backup = ReadBackup(file);
+        BackupInfo backup = ReadBackup(backupFile);
         string effect = storeExists ? "replaces the" : "creates a";
-        return $"{file} is a backup of the cluster '{backup.ClusterId}' "
+        return $"{backupFile} is a backup of the cluster '{backup.ClusterId}' "
             + $"with {FormatCount(backup.Entries)} entries up to {backup.Applied}.\n"
             + $"This {effect} store in {settings.DataPath}. Writes since the backup are lost.";
     }
@@ -138,8 +140,8 @@ internal static class OfflineOperations
         }
     }
 
-    // The view names this node as the only master. Otherwise nodes that start before it would elect a master with an
-    // empty store.
+    // The view names this node as the only master. Otherwise nodes that start before this node would elect a master
+    // with an empty store.
     private static MasterView CreateFirstView(SiloSettings settings, NewClusterStore store) =>
         new(
             Epoch: store.State.HighestEpoch + 1,

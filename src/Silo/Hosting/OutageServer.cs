@@ -5,8 +5,8 @@ using Diststore.Silo.Settings;
 namespace Diststore.Silo.Hosting;
 
 /// <summary>
-/// Listens on the node's HTTP port while the node's host is down. Health checks then see a live process that is not
-/// ready, and the reason.
+/// Listens on the node's HTTP port while the node's host is down. Health checks then learn that the process is alive,
+/// and why the node is not ready.
 /// </summary>
 internal sealed partial class OutageServer(
     SiloSettings settings,
@@ -18,7 +18,7 @@ internal sealed partial class OutageServer(
 {
     private WebApplication? _app;
 
-    /// <summary>Starts to listen, unless it listens already.</summary>
+    /// <summary>Starts to listen. Does nothing if the server listens already.</summary>
     public async Task StartAsync()
     {
         if (_app is not null)
@@ -48,7 +48,8 @@ internal sealed partial class OutageServer(
         WebApplication? app = Interlocked.Exchange(ref _app, null);
         if (app is not null)
         {
-            // End the connections before the services. Otherwise a request in between would get status 500.
+            // StopAsync closes the connections before DisposeAsync disposes the services. Otherwise a request could
+            // find a disposed service, and get status 500.
             await app.StopAsync(new CancellationToken(canceled: true));
             await app.DisposeAsync();
         }

@@ -7,8 +7,8 @@ using Diststore.Silo.Settings;
 namespace Diststore.Silo.Hosting;
 
 /// <summary>
-/// Binds every port of a node once before the start. If a port is in use, the error then names the port and its
-/// setting, which Orleans' error does not.
+/// Binds every port of a node once before the start. If a port is in use, the error of this check names the port and
+/// its setting. Orleans' own error would not.
 /// </summary>
 internal static class PortCheck
 {

@@ -3,8 +3,8 @@ using Diststore.Grains;
 namespace Diststore.Silo.Hosting;
 
 /// <summary>
-/// Receives fatal errors of a silo. The default handler of Orleans ends the process. This one lets the supervisor
-/// restart the host, while other nodes of the process keep running.
+/// Receives fatal errors of a silo. The default handler of Orleans ends the process. This handler lets
+/// <see cref="NodeSupervisor"/> restart the host, while other nodes of the process keep running.
 /// </summary>
 internal sealed class SiloFault : IFatalErrorHandler
 {
@@ -24,7 +24,7 @@ internal sealed class SiloFault : IFatalErrorHandler
     /// <summary>Records the exception with which the silo has failed. Only the first report counts.</summary>
     public void Report(Exception exception)
     {
-        // Orleans' message for this case lists the whole membership, so a short one replaces it.
+        // If the silo was declared dead, Orleans' message lists the whole membership. Use a short message instead.
         if (exception.Message.StartsWith(OrleansInternals.DeclaredDead, StringComparison.Ordinal))
         {
             exception = new OrleansException(

@@ -33,7 +33,7 @@ internal sealed class StopSignals : IDisposable
     {
         if (!_stop.IsCancellationRequested)
         {
-            // Suppress the signal's default action, which ends the process. For a second signal it is not suppressed.
+            // By default, the signal would end the process. Suppress that for the first signal only.
             context.Cancel = true;
             _stop.Cancel();
         }

@@ -9,7 +9,7 @@ namespace Diststore.Silo.Masters;
 
 /// <summary>
 /// Kestrel's sockets for the connections between nodes. The thread that receives bytes also handles them, as on the
-/// HTTP port. Orleans' own sockets change the thread for each message.
+/// HTTP port. Orleans' own sockets pass each message to another thread.
 /// </summary>
 internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory, IDisposable
 {
@@ -17,9 +17,9 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
     // firewalls would forget an idle connection.
     private static readonly SocketConnectionOptions OrleansDefaults = new();
 
-    // The bytes that a connection buffers before a write waits. The limit is this high because Orleans, before it
-    // closes a TLS connection, writes the remaining bytes and blocks a thread meanwhile. With Kestrel's default of 64
-    // KiB, that write would hang if the other end does not read. Orleans' own sockets have no limit.
+    // The number of unsent bytes above which a write to a connection has to wait. When Orleans closes a TLS connection,
+    // it blocks a thread until the remaining bytes are written. With Kestrel's default limit of 64 KiB, that thread
+    // would hang if the other end does not read. Orleans' own sockets have no limit.
     private const long MaxUnsentBytes = 256 << 20;
 
     private readonly SocketConnectionContextFactory _connectionFactory = new(
@@ -39,15 +39,15 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
                 continue;
             }
 
-            // Orleans registers its socket factories as keyed services. Their replacements keep the keys.
-            object? key = service.ServiceKey;
+            // Orleans registers its socket factories as keyed services. Each replacement needs the same service key.
+            object? serviceKey = service.ServiceKey;
             if (service.ServiceType == typeof(IConnectionListenerFactory))
             {
-                services[i] = ServiceDescriptor.KeyedSingleton<IConnectionListenerFactory>(key, CreateListenerFactory);
+                services[i] = ServiceDescriptor.KeyedSingleton<IConnectionListenerFactory>(serviceKey, CreateListenerFactory);
             }
             else if (service.ServiceType == typeof(IConnectionFactory))
             {
-                services[i] = ServiceDescriptor.KeyedSingleton<IConnectionFactory>(key, GetConnectionFactory);
+                services[i] = ServiceDescriptor.KeyedSingleton<IConnectionFactory>(serviceKey, GetConnectionFactory);
             }
         }
     }
@@ -75,10 +75,10 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
     /// <inheritdoc/>
     public void Dispose() => _connectionFactory.Dispose();
 
-    private static InlineSockets GetConnectionFactory(IServiceProvider services, object? key) =>
+    private static InlineSockets GetConnectionFactory(IServiceProvider services, object? serviceKey) =>
         services.GetRequiredService<InlineSockets>();
 
-    private static SocketTransportFactory CreateListenerFactory(IServiceProvider services, object? key)
+    private static SocketTransportFactory CreateListenerFactory(IServiceProvider services, object? serviceKey)
     {
         var options = new SocketTransportOptions
         {

@@ -23,7 +23,8 @@ internal enum MasterCall : byte
 
 /// <summary>
 /// One end of a connection between the masters. It carries the calls that writes and strong reads wait for. A grain
-/// call changes threads about five times at each end; here, the thread that reads a message runs the node.
+/// call changes threads about five times at each end; here, the thread that reads a message also runs the node's code
+/// for it.
 /// <code>
 /// each end sends: "DSM1", then messages
 /// message: length of the rest (4 bytes, little-endian), number of the call (4), MasterCall (1), content
@@ -35,25 +36,24 @@ internal enum MasterCall : byte
 /// <param name="time">The clock.</param>
 internal sealed class MasterConnection(ConnectionContext connection, Serializer serializer, TimeProvider time)
 {
-    /// <summary>The maximum size of a message, in bytes. The connection ends at a longer one.</summary>
+    /// <summary>The maximum size of a message, in bytes. A longer message ends the connection.</summary>
     public const int MaxMessageBytes = 256 << 10;
 
     /// <summary>
-    /// The maximum number of calls that are not answered yet. The calling end fails further calls without sending them.
-    /// If the answering end receives more anyway, it ends the connection.
+    /// The maximum number of unanswered calls. The caller fails further calls without sending them. If the callee
+    /// receives more calls anyway, it closes the connection.
     /// </summary>
     public const int MaxCalls = 64;
 
-    // The limit of the bytes that wait in _queued while the socket is still sending earlier ones. If it is exceeded,
-    // the other end has stopped reading, and the connection ends.
+    // The limit of the bytes that wait in _queued while the socket is still sending earlier ones. More bytes mean that
+    // the other end has stopped reading, so Send aborts the connection.
     private const int MaxQueuedBytes = 4 * MaxMessageBytes;
 
     private const int HeaderBytes = 9;
     private const int NumberOffset = 4;
     private const int KindOffset = 8;
 
-    // The property connection.Transport is read only here, because the TLS layer may later reset it to the pipe that
-    // bypasses the encryption.
+    // Use this field, never connection.Transport. The TLS layer may later reset that property to the unencrypted pipe.
     private readonly IDuplexPipe _transport = connection.Transport;
     private readonly ConcurrentDictionary<int, PendingCall> _pendingCalls = new(); // by the number of the call
     private readonly Lock _sendLock = new();
@@ -67,7 +67,7 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     private volatile bool _hasEnded; // set before connection.ConnectionClosed is cancelled
     private int _lastCallNumber; // node scheduler only
     private int _pendingCallCount; // calls without a reply; interlocked
-    private long _waitingSince; // the timestamp of the last reply, or of a later call that found no other call pending
+    private long _waitingSince; // a timestamp; set by each reply, and by a call that finds no other call pending
 
     /// <summary>The bytes that both ends send first.</summary>
     public static ReadOnlySpan<byte> Magic => "DSM1"u8;
@@ -82,7 +82,7 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
 
     /// <summary>Calls the other end. Node scheduler only.</summary>
     /// <exception cref="IOException">
-    /// The connection has ended, and the outcome is unknown. Or too many calls wait.
+    /// Either the connection has ended and the outcome is unknown, or <see cref="MaxCalls"/> calls are pending.
     /// </exception>
     public Task<TReply> CallAsync<TRequest, TReply>(MasterCall kind, TRequest request)
     {
@@ -180,8 +180,8 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     /// <summary>Ends the connection.</summary>
     public void Abort(string reason) => connection.Abort(new ConnectionAbortedException(reason));
 
-    // Ends the connection if the node fails to answer a call, because a reply cannot carry an exception. The caller
-    // then repeats the call as a grain call, which reports the error.
+    // Ends the connection if the node fails to answer a call, because a reply cannot carry an exception. The caller's
+    // MasterTransport then repeats the call as a grain call, which reports the error.
     private void AbortOnFailure(Task answering) =>
         answering.ContinueWith(
             failed => Abort($"the node could not answer: {failed.Exception?.InnerException?.Message ?? "it stops"}"),
@@ -197,7 +197,8 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
             return;
         }
 
-        // Deserialize before removing the call. If this throws, the connection ends and fails the call.
+        // Deserialize before removing the call. If Deserialize throws, the call is still pending, so FailPendingCalls
+        // fails it.
         call.Deserialize(serializer, reply.Content);
         _pendingCalls.TryRemove(reply.Number, out _);
         Volatile.Write(ref _waitingSince, time.GetTimestamp());
@@ -207,20 +208,20 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
 
     private void Send<T>(int number, MasterCall kind, T message)
     {
-        bool isFull;
+        bool isQueueFull;
         bool wasWriting;
         lock (_sendLock)
         {
-            isFull = _queued.WrittenCount > MaxQueuedBytes;
+            isQueueFull = _queued.WrittenCount > MaxQueuedBytes;
             wasWriting = _isWriting;
-            if (!isFull)
+            if (!isQueueFull)
             {
                 Enqueue(number, kind, message);
                 _isWriting = true;
             }
         }
 
-        if (isFull)
+        if (isQueueFull)
         {
             Abort("the other end does not read");
         }
@@ -346,9 +347,9 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
         public abstract void Fail();
     }
 
-    // The call's continuations run on the thread that reads the connection. Complete lends that thread to the node's
-    // scheduler: if the node is idle, the thread itself runs the node's task that awaits the reply. That saves a thread
-    // switch.
+    // The call's continuations run on the thread that reads the connection. The method Complete lends that thread to
+    // the node's scheduler: if the node is idle, the reading thread runs the code that awaits the reply. This saves a
+    // thread switch.
     private sealed class PendingCall<T> : PendingCall
     {
         private readonly TaskCompletionSource<T> _completion = new();

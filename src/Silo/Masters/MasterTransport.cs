@@ -12,15 +12,15 @@ using ReadResult = System.IO.Pipelines.ReadResult;
 namespace Diststore.Silo.Masters;
 
 /// <summary>
-/// Sends short batches and epoch confirmations to the other master on a <see cref="MasterConnection"/> to its silo
-/// port. While there is no connection, they are grain calls, like all other calls. Node scheduler only, except for
-/// <see cref="Accept"/>.
+/// Sends short batches and epoch confirmations over a <see cref="MasterConnection"/> to the silo port of the other
+/// master. While there is no such connection, they are sent as grain calls. All other calls are always grain calls.
+/// Node scheduler only, except for <see cref="Accept"/>.
 /// </summary>
 internal sealed partial class MasterTransport : ITransport, IDisposable
 {
     /// <summary>
-    /// Longer batches are sent as grain calls. The other master handles a message of the connection on the thread that
-    /// serves its sockets, and a long batch would block that thread.
+    /// The largest batch that is sent over the connection; larger ones are grain calls. The other master handles each
+    /// message on the thread that polls its sockets, and a large batch would block that thread.
     /// </summary>
     private const int MaxBatchBytes = 64 << 10;
 
@@ -31,7 +31,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     private readonly Serializer _serializer;
     private readonly TimeProvider _time;
 
-    // The time to wait for a reply on the connection: half of the caller's timeout. The other half is left for
+    // The time to wait for a reply on the connection: half of the caller's timeout. The remaining time is left for
     // repeating the call as a grain call.
     private readonly TimeSpan _connectionReplyTimeout;
     private readonly InlineSockets _sockets;
@@ -70,8 +70,8 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     public IRegistry Registry => _grainTransport.Registry;
 
     /// <summary>
-    /// Adds a step to the silo port that serves the connections of a <see cref="MasterTransport"/>. It passes all other
-    /// connections on to Orleans.
+    /// Adds middleware to the silo port. The middleware serves connections from the <see cref="MasterTransport"/> of
+    /// another node, and passes all other connections on to Orleans.
     /// </summary>
     public static void Accept(IConnectionBuilder builder, IServiceProvider services) =>
         builder.Use(next => connection => DispatchAsync(connection, next, services));
@@ -86,7 +86,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     public Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request)
     {
         long batchBytes = request.Batch?.Entries.Sum(static entry => (long)entry.SizeBytes) ?? 0;
-        if (batchBytes > MaxBatchBytes || GetOrBeginConnection(master) is not { } connection)
+        if (batchBytes > MaxBatchBytes || GetConnectionOrStartConnecting(master) is not { } connection)
         {
             return Peer(master).ReplicateAsync(request);
         }
@@ -100,7 +100,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     /// <inheritdoc/>
     public Task<MasterReply> ConfirmEpochAsync(string master, ConfirmRequest request)
     {
-        if (GetOrBeginConnection(master) is not { } connection)
+        if (GetConnectionOrStartConnecting(master) is not { } connection)
         {
             return Peer(master).ConfirmEpochAsync(request);
         }
@@ -163,9 +163,9 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         return start.SequenceEqual(MasterConnection.Magic);
     }
 
-    // Calls on the connection. If that fails or times out, repeats the call as a grain call. The other master may
-    // safely get a batch or an epoch confirmation twice. Without the repetition, a problem of the connection alone
-    // would remove the other master from the in-sync set.
+    // Makes a direct call, which means a call over the connection. If the direct call fails or times out, repeats the
+    // call as a grain call. The other master may safely get a batch or an epoch confirmation twice. Without the
+    // repetition, a problem of the connection alone would remove the other master from the in-sync set.
     private async Task<T> CallWithFallbackAsync<T>(Func<Task<T>> callDirectly, Func<Task<T>> callGrain)
     {
         Task<T>? directCall = null;
@@ -176,8 +176,9 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         }
         catch (Exception)
         {
-            // If the direct call has only timed out, its late reply is still accepted. If it has failed, the grain call
-            // decides, and its exception names the cause. directCall is null if callDirectly threw at once.
+            // If the direct call has only timed out, its late reply is still accepted. If the direct call has failed,
+            // the result or the exception of the grain call is returned. directCall is null if callDirectly threw at
+            // once.
             Task<T> grainCall = callGrain();
             Task<T> firstCompleted = await Task.WhenAny(directCall ?? grainCall, grainCall);
             if (firstCompleted.IsCompletedSuccessfully)
@@ -190,7 +191,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     }
 
     // Returns the open connection. If there is none, returns null and begins to connect in the background.
-    private MasterConnection? GetOrBeginConnection(string master)
+    private MasterConnection? GetConnectionOrStartConnecting(string master)
     {
         if (_members.Current.FindSilo(master) is not { } silo)
         {
@@ -220,7 +221,8 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
             _otherMaster.LastConnectAttemptAt = _time.GetTimestamp();
             Target target = _otherMaster;
 
-            // Task.Run leaves the node's scheduler. Otherwise reading each reply would have to wait for it.
+            // Task.Run leaves the node's scheduler. Otherwise each reply could be read only when that scheduler is
+            // free.
             _ = Task.Run(() => RunConnectionAsync(target));
         }
 

@@ -14,7 +14,9 @@ namespace Diststore.Silo.Membership;
 /// </summary>
 internal abstract class Clustering(MetadataClient metadata, Func<string?>? voterAddress = null) : IAsyncDisposable
 {
-    /// <summary>The voters that this process sees; none if it runs the whole cluster. Thread-safe.</summary>
+    /// <summary>
+    /// The voters that this process sees; empty if the whole cluster runs in this process. Thread-safe.
+    /// </summary>
     public virtual VoterReport Voters => VoterReport.None;
 
     /// <summary>The nodes that are down, and the names of the voters.</summary>
@@ -24,7 +26,8 @@ internal abstract class Clustering(MetadataClient metadata, Func<string?>? voter
     protected MetadataViewStorage Views { get; } = new(metadata, TimeProvider.System);
 
     /// <summary>
-    /// Starts the voter of this process. Without <c>Cluster:Join</c>, it is the only voter, and lives in memory.
+    /// Starts the voter of this process. Without <c>Cluster:Join</c>, the cluster has only this voter, which keeps its
+    /// state in memory.
     /// </summary>
     /// <param name="settings">The settings.</param>
     /// <param name="loggers">The logs of the voter.</param>

@@ -6,8 +6,9 @@ namespace Diststore.Silo.Membership;
 
 /// <summary>
 /// The identity of this silo. A silo's address includes its <em>generation</em>, a number that must rise with each
-/// start at the same endpoint. Orleans derives it from the clock, so a node that once ran with its clock in the future
-/// could not join again. This class also keeps the generation above those in the membership table.
+/// start at the same endpoint. Orleans derives the generation from the clock, so a node that once ran with its clock in
+/// the future could not join again. To prevent that, this class chooses a generation above every generation that the
+/// membership table has for the endpoint.
 /// </summary>
 internal sealed class LocalSilo : ILocalSiloDetails
 {
@@ -35,7 +36,9 @@ internal sealed class LocalSilo : ILocalSiloDetails
 
     public SiloAddress SiloAddress => _address.Value;
 
-    /// <summary>Null if gateways are disabled, although Orleans declares it as non-null.</summary>
+    /// <summary>
+    /// The address for gateways. Null if gateways are disabled, although Orleans' interface does not allow null.
+    /// </summary>
     public SiloAddress GatewayAddress { get; }
 
     /// <summary>The endpoint for other silos.</summary>

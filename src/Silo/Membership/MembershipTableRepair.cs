@@ -3,10 +3,11 @@ using Diststore.Core.Concurrency;
 namespace Diststore.Silo.Membership;
 
 /// <summary>
-/// Restores the membership table if the voters have lost it together with their disks. Orleans cannot do that: it
-/// writes the row of a silo only when the silo joins, and ignores a table whose version is lower than the one in its
-/// memory. So each silo writes its row again. When all rows are there, one silo raises the table's version above the
-/// one in its memory, and all silos accept the table again. No silo has to leave, and the masters keep their roles.
+/// Rebuilds the membership table after the voters have lost their disks. Orleans cannot do that itself: it inserts the
+/// row of a silo only when the silo joins, and ignores a stored table whose version is lower than the <em>known</em>
+/// version, which each silo has in memory. So each silo inserts its row again. When all rows are there, one silo raises
+/// the stored version above the known version, and all silos accept the stored table again. No silo has to leave, and
+/// the masters keep their roles.
 /// </summary>
 internal sealed partial class MembershipTableRepair(
     IMembershipTable table,
@@ -20,10 +21,13 @@ internal sealed partial class MembershipTableRepair(
     public static readonly TimeSpan WaitForRowsTimeout = TimeSpan.FromSeconds(15);
 
     /// <summary>
-    /// The maximum number of writes by which the repair raises the table's version, by one each. Each start of a silo
-    /// has added about five to the lost table's version.
+    /// The maximum number of writes that <see cref="RaiseVersionAsync"/> makes. Each write adds one to the stored
+    /// version. The limit is generous, because the version grows by only about five with each start of a silo.
     /// </summary>
-    public const int MaxSteps = 1_000_000;
+    public const int MaxVersionWrites = 1_000_000;
+
+    // Fills the field RoleName of a new row. MetadataMembershipTable overwrites the field with the voter's address.
+    private const string PlaceholderRoleName = nameof(Diststore);
 
     private static readonly TimeSpan CheckPeriod = TimeSpan.FromSeconds(10);
 
@@ -95,15 +99,15 @@ internal sealed partial class MembershipTableRepair(
 
     private static bool IsLost(MembershipTableData stored, ClusterMembershipSnapshot known)
     {
-        // After a loss, the new table can happen to reach the version that Orleans has in memory. Orleans ignores such
-        // a table too, because it is not newer. It is recognized by its different active silos.
+        // After a loss, the stored version can equal the known version by chance. Orleans then ignores the stored table
+        // too. Only a difference in the active silos reveals such a loss.
         if (stored.Version.Version == known.Version.Value)
         {
             return !ActiveSilos(known).ToHashSet().SetEquals(ActiveSilos(stored));
         }
 
-        // A newer table never counts as lost, even if it lacks this silo. That means that the silo was declared dead,
-        // which Orleans handles.
+        // A stored table with a higher version never counts as lost. If such a table lacks this silo, the silo was
+        // declared dead, and Orleans handles that itself.
         return stored.Version.Version < known.Version.Value;
     }
 
@@ -116,14 +120,14 @@ internal sealed partial class MembershipTableRepair(
             SiloName = local.Name,
             Status = SiloStatus.Active,
             ProxyPort = local.GatewayAddress?.Endpoint.Port ?? 0,
-            RoleName = nameof(Diststore), // the table replaces it with the address of this process' voter
+            RoleName = PlaceholderRoleName,
             SuspectTimes = [],
             StartTime = _startTime,
             IAmAliveTime = time.GetUtcNow().UtcDateTime,
         };
 
-    // The silo with the lowest address raises the version when all live silos have written their rows. After the
-    // timeout, any silo may do it.
+    // The silo with the lowest address raises the version when all live silos have written their rows. After
+    // WaitForRowsTimeout, any silo may raise the version.
     private bool ShouldRaiseVersion(MembershipTableData stored, ClusterMembershipSnapshot known)
     {
         if (time.GetElapsedTime(_lostAt) > WaitForRowsTimeout)
@@ -149,7 +153,7 @@ internal sealed partial class MembershipTableRepair(
 
     private async Task RaiseVersionAsync(long knownVersion)
     {
-        for (int steps = 0; steps < MaxSteps; steps++)
+        for (int writes = 0; writes < MaxVersionWrites; writes++)
         {
             MembershipTableData stored = await table.ReadRowAsync(local.SiloAddress);
             if (stored.TryGet(local.SiloAddress) is not { } ownRow)
@@ -170,7 +174,7 @@ internal sealed partial class MembershipTableRepair(
         }
 
         throw new InvalidOperationException(
-            $"the version of the membership table is still not above {knownVersion} after {MaxSteps} steps"
+            $"the version of the membership table is still not above {knownVersion} after {MaxVersionWrites} steps"
         );
     }
 

@@ -6,27 +6,31 @@ namespace Diststore.Silo.Membership;
 /// <summary>
 /// The nodes that are down and the names of the voters, from the last read of the membership table. Thread-safe.
 /// </summary>
-/// <param name="voterAddress">Returns the address of this process as a voter, if it is one.</param>
+/// <param name="voterAddress">Returns the address of the voter in this process, or null.</param>
 public sealed class Roster(Func<string?>? voterAddress = null)
 {
     private volatile MembershipDocument _table = MembershipDocument.Empty;
 
-    /// <summary>The address of this process as a voter. The silo stores it in its row of the table.</summary>
+    /// <summary>
+    /// The address of the voter in this process. <see cref="MetadataMembershipTable"/> stores it in the silo's row.
+    /// </summary>
     public string? VoterAddress => voterAddress?.Invoke();
 
     /// <summary>The nodes that are down.</summary>
     public IReadOnlyList<DownNode> Down =>
         [.. _table.FindDown(DateTime.UtcNow).Select(static row => new DownNode(row.Name, row.DeadSince))];
 
-    /// <summary>Adds the names of the nodes to the voters, where the table has them.</summary>
+    /// <summary>
+    /// Returns the report with the node name of each voter, as far as the membership table has the names.
+    /// </summary>
     public VoterReport WithNames(VoterReport report)
     {
         ArgumentNullException.ThrowIfNull(report);
         MembershipRow[] rows = _table.Rows;
         return report with { Voters = [.. report.Voters.Select(voter => voter with { Name = NameAt(voter.Address) })] };
 
-        // Orleans' table has no field for a voter's address, so each silo stores it in the field Role of its row. A
-        // node has a row for each incarnation, and the last one is the newest.
+        // Orleans' table has no field for a voter's address, so each silo stores that address in the field Role of its
+        // row. A node has a row for each incarnation, and the last one is the newest.
         string? NameAt(string addressOfVoter) => rows.LastOrDefault(row => row.Role == addressOfVoter)?.Name;
     }
 
@@ -50,7 +54,8 @@ internal sealed class RosterRefresh(IMembershipTable table, IClusterMembershipSe
             int deadCount = snapshot.Members.Values.Count(static member => member.Status == SiloStatus.Dead);
             if (deadCount > previousDeadCount)
             {
-                // The read updates the roster. If it fails, MembershipTableRepair reads the table again and logs why.
+                // The read updates the roster. A failure is ignored here, because MembershipTableRepair also reads the
+                // table periodically, and logs failures.
                 Task reading = table.ReadAllAsync(stoppingToken);
                 await reading.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }

@@ -17,19 +17,19 @@ namespace Diststore.Silo.Membership;
 internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings settings)
     : Clustering(voter.Metadata, () => voter.Report.Own ?? $"{settings.Voter.Endpoint}")
 {
-    // This file holds the first view of a restored cluster. A restore writes it. The node's next successful start
+    // This file holds the first view of a restored cluster. A restore writes the file. The node's next successful start
     // stores the view at the voters, and deletes the file.
     private const string FirstViewFileName = "first-view.json";
 
-    // The time for which a restored node observes whether the former masters still run. Running masters report that
-    // they are alive, and the committed position is stored, at least once in this time.
+    // The time for which a restored node observes whether the former masters still run. It is long enough for a running
+    // master to report that it is alive, and for the registry to store the committed position.
     private static readonly TimeSpan ObservationTime =
         DiststoreGrainsExtensions.AliveReportPeriod + TimeSpan.FromSeconds(2);
 
     public override VoterReport Voters => Roster.WithNames(voter.Report);
 
     /// <summary>Starts the voter of this process.</summary>
-    /// <exception cref="ConfigurationException">Its port or its folder cannot be used.</exception>
+    /// <exception cref="ConfigurationException">The voter's port or folder cannot be used.</exception>
     public static async Task<VotersCluster> StartAsync(
         SiloSettings settings,
         ILoggerFactory loggers,
@@ -41,24 +41,26 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     }
 
     /// <summary>
-    /// Saves the first view after a restore in a file, so that the next start of this node replaces the masters' view
-    /// with it. That cannot be done now, because it needs a majority of the voters, and all nodes are stopped.
+    /// Saves the first view of a restored cluster in a file. At the next start of this node, <see cref="JoinAsync"/>
+    /// stores the view at the voters. The view cannot be stored there now, because all nodes, and so all voters, are
+    /// stopped.
     /// </summary>
     public static void SaveFirstView(MasterView view, SiloSettings settings)
     {
-        // Root may run the restore, and the file must belong to the node's user.
+        // The file must belong to the node's user, even if root runs the restore.
         OwnerImpersonation.Run(settings.DataPath, () =>
         {
             Directory.CreateDirectory(settings.VoterPath);
             string file = Path.Combine(settings.VoterPath, FirstViewFileName);
 
-            // Find the tag of the stored view that the restore may replace. A tag is a random id of the view's stored
-            // content. A start after an earlier restore may have refused to replace a view with newer data, and told
-            // the operator so. The operator has now repeated the restore, so that view may be replaced. Otherwise it is
-            // the view that this node's voter had when it stopped.
+            // Find the tag of the stored view that the restore may replace. A tag is a random id that changes with each
+            // write of the view. After an earlier restore, EnsureNoNewerDataAsync may have refused to replace a view,
+            // and saved its tag in FirstView.Refused. By repeating the restore, the operator allows replacing that
+            // view.
             Guid replaceableTag = File.Exists(file) ? Read(file).Refused : Guid.Empty;
             if (replaceableTag == Guid.Empty)
             {
+                // No start has refused a view. The restore may replace the last view that this node's voter saved.
                 replaceableTag = ReadSavedViewTag(settings.VoterPath);
             }
 
@@ -76,13 +78,15 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
             return;
         }
 
-        // The view applies only to the restored store. The operator may have emptied or replaced it since the restore.
+        // The first view applies only to the restored store. The operator may have emptied or replaced that store since
+        // the restore.
         FirstView restore = Read(file);
         if (restore.View.Primary.StoreId == storeId)
         {
             StoredView stored = await Views.ReadAsync();
 
-            // If this process is the only voter, the other nodes cannot have elected a master while it was stopped.
+            // If this process is the only voter, the other nodes cannot have elected a master while this process was
+            // stopped. With several voters, they can have.
             if (voter.Report.Voters.Length != 1)
             {
                 onWaiting("a backup was restored here, so it looks for newer data on the other nodes");
@@ -130,7 +134,8 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
             throw RecordRefusal($"the master {master.Name} runs with its data");
         }
 
-        // Known is the tag of the view that the restore may replace, and Restored is the time of the restore.
+        // The cluster has newer data if the stored view is no longer the replaceable one (restore.Known), and a write
+        // was committed after the time of the restore (restore.Restored).
         if (currentTag != restore.Known && stored.Committed.At > restore.Restored)
         {
             throw RecordRefusal($"its last write is from {stored.Committed.At.UtcDateTime:u}");
@@ -138,7 +143,8 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
 
         return stored;
 
-        // Saves the tag of the view with the newer data for a repeated restore, and returns the error for the operator.
+        // Returns the error for the operator. Also saves the current tag in the file, so that SaveFirstView allows a
+        // repeated restore to replace this view.
         ConfigurationException RecordRefusal(string reason)
         {
             Write(file, restore with { Refused = currentTag });
@@ -167,7 +173,7 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     private static FirstView Read(string file) =>
         JsonSerializer.Deserialize(File.ReadAllText(file), FirstViewJson.Default.FirstView)!;
 
-    // Returns the tag of the view that this node's voter had when it stopped; empty if there is none.
+    // Returns the tag of the last view that this node's voter saved; empty if the voter has saved none.
     private static Guid ReadSavedViewTag(string path)
     {
         try
@@ -181,7 +187,7 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         }
     }
 
-    // Returns an in-sync master that has reported that it is alive since reportsBefore were read. The times in the
+    // Returns an in-sync master whose latest sign of life is not yet in reportsBefore, or null. The times in the
     // reports are not compared with this machine's clock, because the clocks may be wrong.
     private async Task<MasterId?> FindLiveMasterAsync(SignsOfLife reportsBefore, MasterView? view)
     {
@@ -196,9 +202,12 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     /// <param name="View">The view with the restored store as the only master.</param>
     /// <param name="Restored">The time of the restore.</param>
     /// <param name="Known">
-    /// The tag of the view that the restore may replace. While the voters have this tag, no later write was recorded.
+    /// The tag of the view that the restore may replace. If the voters' view still has this tag, they have recorded no
+    /// write since the restore.
     /// </param>
-    /// <param name="Refused">The tag of the view that a start found to have newer data.</param>
+    /// <param name="Refused">
+    /// The tag of the view that <see cref="EnsureNoNewerDataAsync"/> refused to replace; empty without a refusal.
+    /// </param>
     private sealed record FirstView(MasterView View, DateTimeOffset Restored, Guid Known, Guid Refused = default);
 
     [JsonSerializable(typeof(FirstView))]

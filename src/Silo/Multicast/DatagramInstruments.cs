@@ -23,7 +23,7 @@ internal sealed class DatagramInstruments : IDisposable
         _failed = _meter.CreateCounter<long>("diststore.datagrams.failed", "{error}", "Socket errors.");
     }
 
-    /// <summary>Counts a received datagram that was dropped. If its sender is known, it was too long.</summary>
+    /// <summary>Counts a received datagram that was dropped, either for its unknown sender or for its length.</summary>
     public void Dropped(bool unknownSender)
     {
         var reason = new KeyValuePair<string, object?>("reason", unknownSender ? "unknown-sender" : "too-long");

@@ -7,16 +7,16 @@ using Diststore.Silo.Settings;
 namespace Diststore.Silo.Multicast;
 
 /// <summary>
-/// The two UDP sockets of a node. The <em>group</em> socket receives multicast; nodes on one machine share its port.
-/// The <em>own</em> socket sends everything and receives unicast. It has the same address and port number as the silo,
-/// so a receiver finds the sender's name in the cluster's membership. Datagrams from endpoints that are not in the
-/// membership are dropped.
+/// The two UDP sockets of a node. The <em>group</em> socket receives multicast; nodes on one machine share the group's
+/// port. The <em>own</em> socket sends everything and receives unicast. The own socket has the same address and port
+/// number as the silo, so a receiver can look up the sender's name in the cluster's membership. Datagrams from
+/// endpoints that are not in the membership are dropped.
 /// </summary>
 internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMembers members, IMeterFactory meters)
     : IDatagrams,
         IDisposable
 {
-    /// <summary>The limit of a datagram in bytes. It fits into an Ethernet frame.</summary>
+    /// <summary>The maximum size of a datagram, in bytes. Such a datagram fits into an Ethernet frame.</summary>
     public const int MaxDatagramBytes = 1200;
 
     private const int MulticastHops = 1;
@@ -30,7 +30,7 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     private Socket? _groupSocket; // set once by Open; null without multicast
     private volatile bool _isDisposed;
 
-    /// <summary>Binds the sockets. Datagrams that are sent earlier are lost.</summary>
+    /// <summary>Binds the sockets. Datagrams that are sent before this call are lost.</summary>
     public void Open()
     {
         _ownSocket = new Socket(settings.Endpoint.AddressFamily, SocketType.Dgram, ProtocolType.Udp)
@@ -61,7 +61,7 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
             socket.ReceiveBufferSize = ReceiveBufferBytes;
 
             // If the socket is bound to the group's address, it receives no unicast. Windows cannot bind to a multicast
-            // address, so there it is bound to all addresses.
+            // address, so on Windows the socket is bound to all addresses.
             IPAddress boundAddress = OperatingSystem.IsWindows() ? IPAddress.Any : group.Address;
             socket.Bind(new IPEndPoint(boundAddress, group.Port));
             var groupToJoin = new MulticastOption(group.Address, interfaceAddress);
@@ -75,7 +75,7 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
         }
     }
 
-    /// <summary>Sends a datagram to the multicast group. Without a group, sends it to each other node.</summary>
+    /// <summary>Sends a datagram to the multicast group. Without a group, sends it to every other node.</summary>
     public void Multicast(ReadOnlySpan<byte> datagram)
     {
         if (_groupAddress is not null)
@@ -130,7 +130,8 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
         _instruments.Dispose();
     }
 
-    // The task completes on cancellation. The thread ends later, with the next datagram or when the socket closes.
+    // Starts a thread that receives from the socket. On cancellation the returned task completes at once. The thread
+    // ends later, with the next datagram or when the socket closes.
     private Task StartReceiving(Socket socket, DatagramHandler handler, CancellationToken cancellationToken)
     {
         var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -3,7 +3,7 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Silo.Settings;
 
-/// <summary>The settings of a node, together with those of its store and its UDP sockets.</summary>
+/// <summary>The settings of a node, of its store and of its UDP sockets.</summary>
 internal sealed record HostedNodeSettings
 {
     /// <summary>The settings of the node itself.</summary>
@@ -23,12 +23,12 @@ internal sealed record HostedNodeSettings
 
     /// <summary>
     /// The endpoint for the node's datagrams. Its port must be the silo's port, because other nodes identify the sender
-    /// by it.
+    /// of a datagram by its endpoint.
     /// </summary>
     public required IPEndPoint Endpoint { get; init; }
 
     /// <summary>
-    /// The multicast group of the nodes; <see langword="null"/> if they send to each other one by one.
+    /// The multicast group of the nodes; <see langword="null"/> if they use only unicast.
     /// </summary>
     public IPEndPoint? Group { get; init; }
 }

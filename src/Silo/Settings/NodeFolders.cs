@@ -9,15 +9,15 @@ namespace Diststore.Silo.Settings;
 /// <summary>Chooses the nodes of <c>--nodes N</c> by the folders that an earlier run has left.</summary>
 internal static class NodeFolders
 {
-    private const string Prefix = "node-";
+    private const string NamePrefix = "node-";
 
-    /// <summary>Returns the name of a node, which is also that of its folder.</summary>
-    public static string NameOf(int number) => string.Create(CultureInfo.InvariantCulture, $"{Prefix}{number}");
+    /// <summary>Returns the name of a node. The node's folder has the same name.</summary>
+    public static string NameOf(int number) => string.Create(CultureInfo.InvariantCulture, $"{NamePrefix}{number}");
 
     /// <summary>
     /// Returns the names of the nodes to start, normally the first <paramref name="count"/> ones. If an earlier run had
-    /// more nodes, its masters are always included, because only they have the data. So the result can have more than
-    /// <paramref name="count"/> names.
+    /// more nodes, the masters of that run are always included, because only masters have the data. So the result can
+    /// have more than <paramref name="count"/> names.
     /// </summary>
     /// <param name="count">The value of <c>--nodes</c>.</param>
     /// <param name="settingsOf">Returns the settings of a node.</param>
@@ -41,7 +41,8 @@ internal static class NodeFolders
         }
 
         // The other master is needed even if this view names it as a learner. A later view, which no store has, may
-        // have added it to the in-sync set. So the registry waits for its answer before it restores the view.
+        // have added the learner to the in-sync set. So ViewRecovery waits for the learner's answer before restoring
+        // the view.
         List<string> masters = [view.Primary.Name];
         if (view.Other is { } other)
         {
@@ -67,7 +68,7 @@ internal static class NodeFolders
         }
         catch (StoreOpenException)
         {
-            return null; // if the node is chosen, its start reports this
+            return null; // if the node is chosen, its start reports the error
         }
     }
 }

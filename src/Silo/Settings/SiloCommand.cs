@@ -17,13 +17,13 @@ internal sealed record StartupOptions(
 )
 {
     /// <summary>
-    /// The log level if the configuration sets none. Several nodes in one process are for trying Diststore, and their
-    /// logs would push the banner with its example commands off the screen.
+    /// The log level if the configuration sets none. A process with several nodes is a demo, and logs only warnings.
+    /// Otherwise the logs would push the startup banner with its example commands off the screen.
     /// </summary>
     public LogLevel DefaultLogLevel => Nodes.Count > 1 ? LogLevel.Warning : LogLevel.Information;
 }
 
-/// <summary>Operations on backups, the data of a stopped node and the voters.</summary>
+/// <summary>Operations that start no node: on a backup, on the voters, or on the data of a stopped node.</summary>
 internal enum OfflineAction
 {
     /// <summary>Reads a backup completely.</summary>
@@ -32,13 +32,15 @@ internal enum OfflineAction
     /// <summary>Replaces the data of the cluster with a backup.</summary>
     Restore,
 
-    /// <summary>Starts a new cluster with this node's data. As a safeguard, the argument must be its name.</summary>
+    /// <summary>
+    /// Starts a new cluster with this node's data. As a safeguard, the argument must be the node's name.
+    /// </summary>
     Source,
 
     /// <summary>Deletes the store of the node.</summary>
     Empty,
 
-    /// <summary>Prints the key of a gateway.</summary>
+    /// <summary>Derives and prints the value of <c>Security:ClusterKey</c> for a gateway.</summary>
     GatewayKey,
 
     /// <summary>Shows or replaces the voters.</summary>
@@ -51,7 +53,7 @@ internal enum OfflineAction
 /// <summary>An operation that the process runs instead of its nodes.</summary>
 /// <param name="Action">The operation.</param>
 /// <param name="Argument">
-/// The value of the operation's option, such as the file of <c>--restore</c>; empty if it has none.
+/// The value of the operation's option, such as the file of <c>--restore</c>; empty for a flag such as <c>--empty</c>.
 /// </param>
 /// <param name="IsDryRun">Only check and describe what would change.</param>
 internal sealed record OfflineRequest(OfflineAction Action, string Argument, bool IsDryRun = false);

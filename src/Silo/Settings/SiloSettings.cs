@@ -17,7 +17,7 @@ internal sealed record SiloSettings : CommonSettings
     public const int MaxNodes = 32;
 
     private const string DataFolder = "data"; // relative to the working directory
-    private const int FirstRedisPortOfNodes = 6381; // the default of Redis:Port with --nodes
+    private const int FirstRedisPort = 6381; // the default of Redis:Port with --nodes
 
     public override NodeClusterOptions Cluster { get; } = new();
 
@@ -41,7 +41,9 @@ internal sealed record SiloSettings : CommonSettings
     /// <summary>The full path of the data directory.</summary>
     public string DataPath => Path.GetFullPath(Data.Path ?? Path.Combine(DataFolder, Node.Name));
 
-    /// <summary>The cluster keys: first the one that this node uses, then at most one that it only accepts.</summary>
+    /// <summary>
+    /// The cluster keys, at most two. This node authenticates itself with the first, and accepts both from others.
+    /// </summary>
     public IReadOnlyList<string> ClusterKeys => Security.ClusterKey?.Split(',', StringSplitOptions.TrimEntries) ?? [];
 
     /// <summary>The multicast group, or <see langword="null"/> without multicast.</summary>
@@ -81,21 +83,23 @@ internal sealed record SiloSettings : CommonSettings
             );
         }
 
-        // With --nodes, the Redis ports are open by default. If the user has chosen an HTTP port, another process on
-        // this machine probably has the default ports, including those for Redis. So they stay closed then.
+        // With --nodes, the Redis ports get default values, but only if the HTTP port has its default too. If the user
+        // has chosen an HTTP port, another process on this machine probably occupies all default ports.
         if (configuration["Diststore:Http:Port"] is null)
         {
-            settings.Redis.Port = FirstRedisPortOfNodes;
+            settings.Redis.Port = FirstRedisPort;
 
-            // The nodes' Redis ports are consecutive. Their CopiesPorts follow behind them, at least 10 higher.
-            settings.Redis.CopiesPort = FirstRedisPortOfNodes + Math.Max(10, nodeCount.Value);
+            // Redis.Port and Redis.CopiesPort each begin a range with one port for each node. The second range begins
+            // behind the first, and at least 10 ports above Redis.Port.
+            settings.Redis.CopiesPort = FirstRedisPort + Math.Max(10, nodeCount.Value);
         }
 
-        // Load validates the name, whose default is the host name and may be invalid. ForNode replaces it anyway.
+        // A placeholder, which ForNode replaces. Load validates Node.Name, and the default, the machine's host name,
+        // may be invalid.
         settings.Node.Name = NodeFolders.NameOf(1);
         settings.Load(configuration);
 
-        // Choose needs each node's settings only to find its store, so the index, which moves the ports, can be 0.
+        // The index affects only the ports. Choose uses only a node's name and store, so any index will do.
         string[] names = NodeFolders.Choose(nodeCount.Value, name => settings.ForNode(name, index: 0));
         if (settings.Cluster.Join.Count > 0 && names.Length > 1)
         {

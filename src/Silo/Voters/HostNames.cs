@@ -9,8 +9,8 @@ namespace Diststore.Silo.Voters;
 internal static class HostNames
 {
     /// <summary>
-    /// Refuses a name that resolves both to this machine and to others, as the name of a Kubernetes service does.
-    /// Otherwise the node on each of these machines would assume that it is the one voter with that name.
+    /// Refuses a host name that resolves both to this machine and to others, as the name of a Kubernetes service does.
+    /// Otherwise the nodes on all these machines would take themselves for the same voter.
     /// </summary>
     /// <exception cref="ConfigurationException">There is such a name.</exception>
     public static async Task CheckAsync(IEnumerable<string> hostsWithPorts)

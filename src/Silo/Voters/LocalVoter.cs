@@ -2,7 +2,7 @@ using Diststore.Core.Paxos;
 
 namespace Diststore.Silo.Voters;
 
-/// <summary>Runs all calls to the voter of this process on its scheduler. Thread-safe.</summary>
+/// <summary>Wraps the voter of this process, and runs each call on the given scheduler. Thread-safe.</summary>
 internal sealed class LocalVoter(Voter voter, TaskScheduler scheduler) : IVoter
 {
     public Task<VoterInfo> DescribeAsync(Guid asking) => RunAsync(v => v.DescribeAsync(asking));

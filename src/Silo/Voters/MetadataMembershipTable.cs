@@ -6,10 +6,10 @@ using Diststore.Silo.Membership;
 namespace Diststore.Silo.Voters;
 
 /// <summary>
-/// Stores Orleans' membership table as a document of the cluster metadata. The document's tag, a random id of its
-/// content, is the ETag of the table and of all rows. Rows need no ETags of their own, because each change of a row
-/// changes the table's version anyway. A silo's periodic report that it is alive (<see cref="SignOfLife"/>) does not
-/// change the document: the voters keep these reports in memory.
+/// Stores Orleans' membership table as a document of the cluster metadata. The document has a <em>tag</em>, a random id
+/// that changes with each write. The tag is the ETag of the table and of all rows. Rows need no ETags of their own,
+/// because each change of a row changes the table's version anyway. A silo's periodic report that it is alive
+/// (<see cref="SignOfLife"/>) does not change the document: the voters keep these reports in memory.
 /// </summary>
 /// <param name="metadata">The client for the cluster metadata.</param>
 /// <param name="storeId">Returns the id of this node's store.</param>
@@ -23,7 +23,7 @@ public sealed class MetadataMembershipTable(
 ) : IMembershipTable
 {
     // If the whole cluster stops, its last nodes no longer reach a majority of the voters. Without this limit, Orleans
-    // would try to update their rows until the shutdown timeout.
+    // would keep trying to update the rows of these nodes until the shutdown timeout.
     private static readonly TimeSpan CallTimeoutWhileStopping = TimeSpan.FromSeconds(1);
 
     private volatile MembershipTableData? _lastRead;
@@ -31,7 +31,8 @@ public sealed class MetadataMembershipTable(
 
     /// <inheritdoc/>
     /// <remarks>
-    /// There is nothing to create. Orleans repeats the reads that follow until they succeed, but not this call.
+    /// There is nothing to create. This method does not call the voters, because Orleans would not retry it after a
+    /// failure. Orleans does retry its reads of the table.
     /// </remarks>
     public Task InitializeMembershipTable(bool tryInitTableVersion) => Task.CompletedTask;
 
@@ -51,7 +52,7 @@ public sealed class MetadataMembershipTable(
                 row.Status == SiloStatus.Dead && row.LastAlive < beforeDate.UtcDateTime && !down.Contains(row);
         });
 
-    /// <summary>Removes the rows of a node that is down. Returns false if there is no such node.</summary>
+    /// <summary>Removes the rows of a node that is down. Returns false if no node of this name is down.</summary>
     public async Task<bool> ForgetAsync(string node)
     {
         bool wasDown = false;
@@ -88,7 +89,8 @@ public sealed class MetadataMembershipTable(
     /// <inheritdoc/>
     public Task<bool> UpdateRow(MembershipEntry entry, string etag, TableVersion tableVersion)
     {
-        // All rows have the table's ETag. If the two differ, the row comes from another version of the table.
+        // All rows have the table's ETag. If the row's ETag differs, the row was read from another version of the
+        // table.
         if (etag != tableVersion.VersionEtag)
         {
             return Task.FromResult(false);
@@ -106,7 +108,8 @@ public sealed class MetadataMembershipTable(
         return metadata.ReportAliveAsync(report);
     }
 
-    // Returns the fallback, if there is one, when the silo is stopping and the voters do not answer in time.
+    // Returns the result of the call. If the silo is stopping and the voters do not answer in time, returns the
+    // fallback instead. A null fallback is never used.
     private async Task<T> CallWithFallbackAsync<T>(Func<Task<T>> call, T? fallback)
     {
         if (!stopping.IsCancellationRequested || fallback is null)
@@ -160,14 +163,16 @@ public sealed class MetadataMembershipTable(
                 return reportedAt;
             }
 
-            // If no silo has reported, the whole cluster is starting. The time stored in the row is then the last one.
+            // If no silo has reported, the whole cluster is starting. The time stored in the row is then the newest
+            // that is known.
             if (reportTimes.Count == 0)
             {
                 return row.Alive;
             }
 
-            // Other silos have reported, but this one has not. A voter loses the reports when it restarts, so this silo
-            // may have reported just before that. It counts as alive at the time at which the voter started.
+            // The voter has reports of other silos, but none of the row's silo. A voter loses all reports when it
+            // restarts, so the row's silo may have reported just before the restart. So assume that the silo was alive
+            // when the voter started.
             DateTime voterStartedAt = aliveReports.Since;
             return row.Alive > voterStartedAt ? row.Alive : voterStartedAt;
         }
@@ -181,11 +186,12 @@ public sealed class MetadataMembershipTable(
 
         // Orleans sets the status Stopping only if a silo ends without an orderly shutdown. HasFailed records that, and
         // stays set when a later write of the row changes the status to Dead.
-        bool hadFailed = document.Rows.Any(former => former.Silo == row.Silo && former.HasFailed);
-        row = row with { HasFailed = hadFailed || row.Status == SiloStatus.Stopping };
+        bool wasMarkedAsFailed = document.Rows.Any(former => former.Silo == row.Silo && former.HasFailed);
+        row = row with { HasFailed = wasMarkedAsFailed || row.Status == SiloStatus.Stopping };
 
-        // Orleans' field for a role name is used for the address of the silo's voter, so that Roster can show the
-        // voters with their nodes' names. A silo inserts only its own row, so the address is that of this process.
+        // Orleans' row has no field for the address of the silo's voter, so the field Role holds that address.
+        // Roster.WithNames uses it to find the node name of each voter. A silo inserts only its own row, so the voter
+        // is the one in this process.
         if (isInsert && roster?.VoterAddress is { } voterAddress)
         {
             row = row with { Role = voterAddress };
@@ -196,7 +202,7 @@ public sealed class MetadataMembershipTable(
             return false;
         }
 
-        // An insert requires that the row is missing, and an update that it exists.
+        // An insert fails if the row exists. An update fails if the row is missing.
         MembershipRow[] others = [.. document.Rows.Where(other => other.Silo != row.Silo)];
         bool isMissing = others.Length == document.Rows.Length;
         if (isMissing != isInsert)
@@ -240,8 +246,8 @@ public sealed class MetadataMembershipTable(
 internal sealed record MembershipDocument(int Version, MembershipRow[] Rows)
 {
     /// <summary>
-    /// The maximum number of nodes that count as down. Their rows are never cleaned up while they count, and the size
-    /// of the document is limited.
+    /// The maximum number of nodes that count as down. The rows of such nodes are not cleaned up, so without this limit
+    /// the document could become too large.
     /// </summary>
     public const int MaxDownNodes = 200;
 
@@ -250,16 +256,16 @@ internal sealed record MembershipDocument(int Version, MembershipRow[] Rows)
     private static readonly TimeSpan MaxDownTime = TimeSpan.FromDays(1);
 
     /// <summary>
-    /// Returns the last row of each node that has failed or was declared dead within the last day, and has not
-    /// returned. A node has one row for each of its incarnations.
+    /// Finds the nodes that have failed or were declared dead within the last day, and have not come back. Returns the
+    /// newest row of each. A node has one row for each of its incarnations.
     /// </summary>
     public IEnumerable<MembershipRow> FindDown(DateTime now)
     {
         // If a process is killed while it joins, its row has the status Joining for ever.
         IEnumerable<MembershipRow> joined = Rows.Where(static row => row.Status != SiloStatus.Joining);
 
-        // The rows are in the order in which they were written, so a node's last row is its newest. They are not sorted
-        // by time, because the times may come from a wrong clock.
+        // The rows are in the order in which they were written, so a node's last row is its newest. Sorting them by
+        // time would be unreliable, because the times may come from a wrong clock.
         IEnumerable<MembershipRow> lastRowsOfDeadNodes = joined
             .GroupBy(static row => row.Name)
             .Where(static rows => rows.All(static row => row.Status == SiloStatus.Dead))
@@ -272,8 +278,8 @@ internal sealed record MembershipDocument(int Version, MembershipRow[] Rows)
             .TakeLast(MaxDownNodes);
     }
 
-    // Returns true if the silo has shut down in an orderly way. Orleans records that as the silo's vote for its own
-    // death. A silo that has failed can have such a vote too, so HasFailed must be false.
+    // Returns true if the silo has shut down in an orderly way. Orleans records such a shutdown as a vote of the silo
+    // that the silo itself is dead. A silo that has failed can have such a vote too, so HasFailed must be false.
     private static bool HasShutDownOrderly(MembershipRow row) =>
         !row.HasFailed && row.Votes.Any(vote => vote.Silo == row.Silo);
 }
@@ -281,8 +287,9 @@ internal sealed record MembershipDocument(int Version, MembershipRow[] Rows)
 /// <summary>
 /// The row of one incarnation of a silo: Orleans' <see cref="MembershipEntry"/> as it is stored in JSON. <c>Silo</c> is
 /// the silo's address, and <c>Name</c> the node's name. <c>Role</c> holds no role, but the address of the node's voter.
-/// <c>Start</c> and <c>Alive</c> are the times of the silo's start and of its last report that the row has.
-/// <c>Votes</c> are the votes of silos that it is dead; they have nothing to do with the cluster's voters.
+/// <c>Start</c> is the time of the silo's start. <c>Alive</c> is the time of the silo's last sign of life, as of the
+/// last write of the row. In <c>Votes</c>, silos declare this silo dead; these votes have nothing to do with the
+/// cluster's voters.
 /// </summary>
 internal sealed record MembershipRow(
     string Silo,
@@ -352,5 +359,7 @@ internal sealed record MembershipRow(
         };
 }
 
-/// <summary>The vote of <c>Silo</c> that the silo in whose row it stands is dead.</summary>
+/// <summary>
+/// A vote that the silo of a <see cref="MembershipRow"/> is dead. <c>Silo</c> is the silo that has voted.
+/// </summary>
 internal sealed record SuspectVote(string Silo, DateTime Time);

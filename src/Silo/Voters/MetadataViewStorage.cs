@@ -11,8 +11,9 @@ namespace Diststore.Silo.Voters;
 /// <param name="time">The clock.</param>
 public sealed partial class MetadataViewStorage(MetadataClient metadata, TimeProvider time) : IViewStorage
 {
-    // The registry regularly stores an unchanged view, to check that the storage works. For this time after a read,
-    // that needs no call to the voters, because the read has shown that a majority of them answers.
+    // CheckedViewStorage regularly stores an unchanged view, to check that the storage works. If the view was read
+    // within RecentReadTime, such a write succeeds without a call to the voters: the read has just shown that a
+    // majority of them answers.
     private static readonly TimeSpan RecentReadTime = TimeSpan.FromMilliseconds(500);
 
     private volatile LastRead? _lastRead;
@@ -34,15 +35,14 @@ public sealed partial class MetadataViewStorage(MetadataClient metadata, TimePro
         ArgumentNullException.ThrowIfNull(read);
         var expectedTag = (Guid)read.Tag!; // a random id of the document's content, for compare-and-swap
 
-        // The registry regularly stores an unchanged view, to check that the storage works.
         bool isUnchanged = next == read.View && committed == read.Committed;
         if (isUnchanged && WasReadRecently(expectedTag))
         {
             return true;
         }
 
-        // Compare the tags before the change is sent. The client may have to send the change twice, and a refusal of
-        // the second attempt does not show whether the first one was done. A conflict that is found here is certain.
+        // Look for a conflict before the change is sent, so that the result is certainly "not stored". A conflict that
+        // MetadataClient finds later can leave the outcome unknown, because that client may send the change twice.
         MetadataDocument stored = await ReadDocumentAsync();
         if (stored.Tag != expectedTag)
         {
@@ -77,8 +77,8 @@ public sealed partial class MetadataViewStorage(MetadataClient metadata, TimePro
         return value.View;
     }
 
-    // Replaces a MetadataUnavailableException with an IOException, which Orleans can serialize. The exception reaches
-    // other nodes through their grain calls to the registry.
+    // Replaces a MetadataUnavailableException with an IOException, which Orleans can serialize. That is needed because
+    // the registry passes the exception on to the nodes that call it.
     private static async Task<T> CallVotersAsync<T>(Func<Task<T>> call)
     {
         try

@@ -19,10 +19,11 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
 
     private readonly IPAddress _ownAddress;
     private readonly SocketConnectionContextFactory? _sockets; // null without a cluster key
-    private readonly ConnectionDelegate? _guardedPipeline; // handshake, then ProvideStreamAsync; null without a key
+    private readonly ConnectionDelegate? _guardedPipeline; // null without a cluster key
     private readonly HttpClient _http;
 
-    // The addresses whose voter closed the last connection without a reply. It is a set; the values are unused.
+    // The addresses whose voter closed the last connection without a reply. The dictionary serves as a set; its values
+    // are unused.
     private readonly ConcurrentDictionary<string, bool> _closedWithoutReply = [];
 
     /// <param name="services">Services with a <see cref="ConnectionGuard"/>, if there is a cluster key.</param>
@@ -56,8 +57,8 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     }
 
     /// <summary>
-    /// The sorted addresses that probably require a cluster key; empty if this process has one. A voter with a key
-    /// closes the connection of a process that sends no handshake.
+    /// The sorted addresses of the voters that probably require a cluster key; empty if this process has a cluster key.
+    /// A voter with a cluster key closes the connection of a process that sends no handshake.
     /// </summary>
     public IReadOnlyList<string> AddressesRequiringKey =>
         _guardedPipeline is null ? [.. _closedWithoutReply.Keys.Order(StringComparer.Ordinal)] : [];
@@ -78,7 +79,8 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {
-            // Debian's /etc/hosts maps a machine's own name to 127.0.1.1, but its voter listens on the real address.
+            // Debian's /etc/hosts maps a machine's own name to the loopback address 127.0.1.1. The voter of this
+            // machine does not listen there, but on _ownAddress.
             bool isOwnName = found.Any(IPAddress.IsLoopback) && !IPAddress.IsLoopback(_ownAddress);
             IPAddress[] addresses = isOwnName ? [_ownAddress] : found;
             await socket.ConnectAsync(addresses, target.Port, cancellationToken);
@@ -101,8 +103,8 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     }
 
     // Connects, and runs the handshake with the cluster key. The handshake is ASP.NET connection middleware, which
-    // returns no stream. So the connection carries a TaskCompletionSource as a feature, and the pipeline's last step,
-    // ProvideStreamAsync, completes it with the stream for the HTTP client.
+    // returns no stream. So the TaskCompletionSource "opened" is stored in connection.Features. The last step of
+    // _guardedPipeline, ProvideStreamAsync, completes "opened" with the stream for the HTTP client.
     private async ValueTask<Stream> ConnectGuardedAsync(
         SocketsHttpConnectionContext context,
         CancellationToken cancellationToken
@@ -113,13 +115,14 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
         ConnectionContext connection = _sockets!.Create(socket);
         connection.Features.Set(opened);
         _ = RunPipelineAsync(connection, opened);
-        await using CancellationTokenRegistration timeout = cancellationToken.Register(() =>
+        await using CancellationTokenRegistration registration = cancellationToken.Register(() =>
             opened.TrySetCanceled(cancellationToken)
         );
         return await opened.Task;
     }
 
-    // The last step of the pipeline. It keeps the connection open until the HTTP client closes the stream.
+    // The last step of _guardedPipeline, after the handshake. It keeps the connection open until the HTTP client closes
+    // the stream.
     private static async Task ProvideStreamAsync(ConnectionContext connection)
     {
         await using var stream = new ConnectionStream(connection);
@@ -206,7 +209,8 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
             }
             catch (HttpRequestException exception)
             {
-                // If the voter was reached, the error means that it has accepted the connection and then closed it.
+                // If the voter is reachable, the error means that the voter has accepted the connection and then closed
+                // it.
                 HttpRequestError error = exception.HttpRequestError;
                 bool isUnreachable = error is HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError;
                 wasClosedWithoutReply = !isUnreachable;
@@ -234,9 +238,9 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
                     closedWithoutReply.TryRemove(address, out _);
                 }
 
-                // Socket completions run inline in this process. So without a cluster key, this code can run on the
-                // thread that serves all sockets. Move to the thread pool, because the caller may go on to build the
-                // node's host, which would block all sockets for seconds.
+                // Without a cluster key, this code can run on the thread that polls all sockets (see
+                // SocketCompletions.RunInline). Move to the thread pool, because the caller may go on to build the
+                // node's host. On the polling thread, that work would block all sockets for seconds.
                 if (!Thread.CurrentThread.IsThreadPoolThread)
                 {
                     await Task.Yield();

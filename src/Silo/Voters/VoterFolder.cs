@@ -9,7 +9,7 @@ namespace Diststore.Silo.Voters;
 /// <summary>
 /// Keeps the state of a voter in a locked folder. Writes alternate between two files, so an interrupted write leaves
 /// the former state intact. Each file has two copies of the state, so damage to one copy loses nothing. A copy has two
-/// lines: the SHA-256 of the JSON, and the JSON.
+/// lines: a SHA-256 hash, and then the state as JSON. The hash covers the JSON.
 /// </summary>
 public sealed class VoterFolder : IVoterStorage, IDisposable
 {
@@ -49,8 +49,8 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
             int newestFileIndex = IsNewer(contents[1].State, than: contents[0].State) ? 1 : 0;
             VoterState? saved = contents[newestFileIndex].State;
 
-            // A folder without an intact state counts as new only if no file is longer than a hash, so that no file has
-            // any of the JSON. Otherwise a state was lost.
+            // If no file has an intact state, the folder is either new or damaged. A file that is longer than the hash
+            // at its start has held a state, so the folder is then damaged.
             if (saved is null && contents.Any(static content => content.Length > HexHashLength))
             {
                 throw new InvalidDataException(

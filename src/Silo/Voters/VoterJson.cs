@@ -27,7 +27,10 @@ internal sealed partial class VoterJson : JsonSerializerContext;
 /// <param name="Change">The change of the cluster metadata that the voter should propose.</param>
 /// <param name="Alive">A silo's report that it is alive; null to read the reports only.</param>
 /// <param name="Generation">For <c>new</c>: how often an operator has started new cluster metadata.</param>
-/// <param name="Counts">How often each voter has written its state, by its id. It reveals a restored folder.</param>
+/// <param name="Counts">
+/// For each voter id, how often that voter has written its state. A voter whose own count is lower was restored from an
+/// old copy of its folder.
+/// </param>
 internal sealed record VoterCall(
     Guid Voter = default,
     Ballot Ballot = default,

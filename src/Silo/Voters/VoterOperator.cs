@@ -6,7 +6,7 @@ using Diststore.Server.Settings;
 
 namespace Diststore.Silo.Voters;
 
-/// <summary>Shows and replaces the voters, for an operator. Works while no node is ready.</summary>
+/// <summary>Shows and replaces the voters, for an operator. Also works while no node is ready.</summary>
 public sealed class VoterOperator : IDisposable
 {
     private const string Usage = "show, new, add HOST..., remove HOST... or replace HOST HOST";
@@ -18,8 +18,8 @@ public sealed class VoterOperator : IDisposable
     private readonly VoterOptions _options;
 
     /// <summary>Prepares connections to the voters of a cluster.</summary>
-    /// <param name="options">The settings of the voter on this machine. It need not run.</param>
-    /// <param name="settings">The settings of its node.</param>
+    /// <param name="options">The settings of the voter on this machine. That voter need not run.</param>
+    /// <param name="settings">The settings of the node on this machine.</param>
     public VoterOperator(VoterOptions options, CommonSettings settings)
     {
         ArgumentNullException.ThrowIfNull(options);
@@ -38,7 +38,7 @@ public sealed class VoterOperator : IDisposable
         _connections = new VoterConnections(_services, options.Endpoint.Address, identity);
     }
 
-    /// <summary>The time in which new voters must answer. An operator has often just started them.</summary>
+    /// <summary>The time in which new voters must answer. It allows for voters that are still starting.</summary>
     public TimeSpan StartTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <summary>Runs a request such as <c>add HOST</c>, and returns the voters as a line of JSON.</summary>
@@ -71,7 +71,7 @@ public sealed class VoterOperator : IDisposable
         {
             // This process runs no silo, so it has no store id to report, and no silo that could stop.
             var table = new MetadataMembershipTable(
-                OpenMetadata(),
+                CreateMetadataClient(),
                 storeId: static () => Guid.Empty,
                 stopping: CancellationToken.None
             );
@@ -104,7 +104,7 @@ public sealed class VoterOperator : IDisposable
         }
     }
 
-    private MetadataClient OpenMetadata() => new(_connections, () => _options.Join, TimeProvider.System);
+    private MetadataClient CreateMetadataClient() => new(_connections, () => _options.Join, TimeProvider.System);
 
     private async Task<string> ShowAsync()
     {
@@ -142,8 +142,8 @@ public sealed class VoterOperator : IDisposable
             return "leaving";
         }
 
-        // A process that has lost its state answers with a new id. It does not vote until the other voters have
-        // replaced its former id.
+        // A process that has lost its state answers with a new id. That process does not vote until the new id has
+        // replaced the former one in the set of voters.
         bool hasLostState = info is not null && info.Id != voter.Id;
         return hasLostState ? "waiting" : "voter";
     }
@@ -159,34 +159,34 @@ public sealed class VoterOperator : IDisposable
     {
         // The operator has put the new voters into Cluster:Join. A node that was not restarted since then still has the
         // former list, and would wait for the former voters again.
-        Dictionary<string, VoterInfo?> replies = await DescribeWhenReadyAsync(_options.Join, HasSameList);
-        string[] missing = [.. replies.Keys.Where(address => replies[address] is null)];
-        if (missing.Length > 0)
+        Dictionary<string, VoterInfo?> replies = await DescribeWhenReadyAsync(_options.Join, HasSameJoinList);
+        string[] notReady = [.. replies.Keys.Where(address => replies[address] is null)];
+        if (notReady.Length > 0)
         {
             throw new MetadataUnavailableException(
-                $"all nodes of Cluster:Join must run with the same list; these do not: {string.Join(", ", missing)}"
+                $"all nodes of Cluster:Join must run with the same list; these do not: {string.Join(", ", notReady)}"
             );
         }
 
-        if (NewestVoterSet(replies) is { } former && await HasMajorityAsync(former))
+        if (NewestVoterSet(replies) is { } former && await DoesMajorityAnswerAsync(former))
         {
             throw new ConfigurationException(
                 $"Nothing was changed: a majority of the voters answers, {AddressesOf(former.Members)}."
             );
         }
 
-        // The generation counts how often new cluster metadata was started. A voter obeys only if it is higher than its
-        // own.
+        // The generation counts how often new cluster metadata was started. A voter ignores StartNewClusterAsync unless
+        // the given generation is higher than the voter's own.
         long generation = replies.Values.Max(static info => info!.Generation) + 1;
         await Task.WhenAll(_options.Join.Select(address => _connections.At(address).StartNewClusterAsync(generation)));
 
         // This read throws unless a majority of the new voters answers.
-        await OpenMetadata().GetAsync();
+        await CreateMetadataClient().GetAsync();
 
-        bool HasSameList(VoterInfo info) => info.Listed.ToHashSet().SetEquals(_options.Join);
+        bool HasSameJoinList(VoterInfo info) => info.Listed.ToHashSet().SetEquals(_options.Join);
     }
 
-    private async Task<bool> HasMajorityAsync(VoterSet voters)
+    private async Task<bool> DoesMajorityAnswerAsync(VoterSet voters)
     {
         string[] addresses = [.. voters.All.Select(static voter => voter.Address).Distinct()];
         Dictionary<string, VoterInfo?> replies = await DescribeAsync(addresses);
@@ -196,7 +196,7 @@ public sealed class VoterOperator : IDisposable
 
     private async Task ReplaceAsync(string[] removed, string[] added)
     {
-        MetadataClient metadata = OpenMetadata();
+        MetadataClient metadata = CreateMetadataClient();
         MetadataValue stored = await metadata.GetAsync();
         VoterSet current = stored.Voters;
         List<VoterId> leaving = FindLeaving(current, await DescribeAsync(removed));
@@ -236,7 +236,7 @@ public sealed class VoterOperator : IDisposable
             joining.Exists(other => other.Address == voter.Address && other.Id != voter.Id);
     }
 
-    // Returns the voters at the addresses to remove. Throws if an address is not that of a voter.
+    // Returns the voters at the addresses to remove. Throws if an address belongs to no voter.
     private static List<VoterId> FindLeaving(VoterSet current, Dictionary<string, VoterInfo?> replies)
     {
         var leaving = new List<VoterId>();
@@ -269,8 +269,8 @@ public sealed class VoterOperator : IDisposable
         {
             VoterInfo info = replies[address]!;
 
-            // Register is the random id of the cluster metadata. It is empty for a process that has not joined any
-            // cluster.
+            // The property Register holds the random id that identifies a cluster's metadata. The id is empty for a
+            // process that has not joined any cluster.
             if (info.Register != Guid.Empty && info.Register != stored.Register)
             {
                 throw new ConfigurationException($"{address} belongs to another cluster. Nothing was changed.");
@@ -328,8 +328,8 @@ public sealed class VoterOperator : IDisposable
         }
     }
 
-    // Each reply has the newest set of voters that its process knows. Returns the newest of these: that of the latest
-    // generation of the cluster metadata, and within it, that with the highest ballot.
+    // Each reply has the newest set of voters that its process knows. Returns the newest of these sets. Sets are
+    // compared first by the generation of the cluster metadata, and then by their ballot.
     private static VoterSet? NewestVoterSet(Dictionary<string, VoterInfo?> replies)
     {
         IEnumerable<VoterInfo> answers = replies.Values.OfType<VoterInfo>();

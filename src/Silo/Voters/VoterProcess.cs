@@ -12,10 +12,10 @@ namespace Diststore.Silo.Voters;
 /// <summary>The addresses of a cluster's voters, and the settings of the voter in this process.</summary>
 /// <param name="Endpoint">The address and port at which this process answers other voters.</param>
 /// <param name="Listed">
-/// The setting <c>Cluster:Join</c>: the voters with which the cluster began, as <c>host</c> or <c>host:port</c>. The
-/// default port is that of this process. All processes have the same list.
+/// The setting <c>Cluster:Join</c>: the voters with which the cluster began, as <c>host</c> or <c>host:port</c>. An
+/// entry without a port has the port of <paramref name="Endpoint"/>. All processes have the same list.
 /// </param>
-/// <param name="Folder">The folder for the state.</param>
+/// <param name="Folder">The folder for the voter's state.</param>
 /// <param name="ClusterKeys">The cluster keys; empty for none.</param>
 public sealed record VoterOptions(
     IPEndPoint Endpoint,
@@ -27,7 +27,7 @@ public sealed record VoterOptions(
     /// <summary>The entries of <see cref="Listed"/>, each completed to <c>host:port</c>.</summary>
     public IReadOnlyList<string> Join { get; } = [.. Listed.Select(entry => WithPort(entry, Endpoint))];
 
-    /// <summary>Appends the port of this process to a host that has no port.</summary>
+    /// <summary>Appends the port of <see cref="Endpoint"/> to a host that has no port.</summary>
     public string WithPort(string entry) => WithPort(entry, Endpoint);
 
     private static string WithPort(string entry, IPEndPoint ownEndpoint) =>
@@ -35,9 +35,10 @@ public sealed record VoterOptions(
 }
 
 /// <summary>
-/// The voter of this process, and its access to the cluster metadata. It is separate from the node's .NET host, which
-/// is replaced when the node restarts, and which needs the membership before it starts. A <em>slot</em> is a member of
-/// the set of voters: an address and the id of the voter there. A process without a slot does not vote.
+/// The voter of this process, and its access to the cluster metadata. The voter runs outside the node's .NET host for
+/// two reasons: a restart of the node replaces the host, and the host cannot start without the membership. A
+/// <em>slot</em> is a member of the set of voters: an address and the id of the voter there. A process without a slot
+/// does not vote.
 /// </summary>
 public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
 {
@@ -99,7 +100,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     /// <summary>The client for the cluster metadata.</summary>
     public MetadataClient Metadata { get; }
 
-    /// <summary>The voters that this process sees; none if it is no voter. Thread-safe.</summary>
+    /// <summary>The voters that this process sees; empty if this process is not a voter. Thread-safe.</summary>
     public VoterReport Report => _voter.Report;
 
     /// <summary>Starts to answer other voters.</summary>
@@ -149,8 +150,8 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until the cluster metadata can be read. If this process is a voter, also waits until its slot has its
-    /// present id and address. Then keeps checking the slot in the background.
+    /// Waits until the cluster metadata can be read. If this process is a voter, also waits until its slot holds the
+    /// voter's present id and address. Then keeps checking the slot in the background.
     /// </summary>
     /// <param name="onWaiting">Called with each reason for waiting.</param>
     /// <param name="stop">Ends the wait.</param>
@@ -169,8 +170,8 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
             await Task.Delay(JoinRetryPeriod, stop);
         }
 
-        // If the node's start fails, the node calls this method again. The periodic check of the slot then runs
-        // already, and must not be started a second time.
+        // If the node's start fails, NodeSupervisor may call this method again. The periodic check of the slot then
+        // runs already, and must not be started a second time.
         if (_slotCheck.IsCompleted)
         {
             _slotCheck = CheckSlotPeriodicallyAsync();
@@ -208,8 +209,9 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         }
     }
 
-    // Reads the cluster metadata. If this process has a slot, stores its id and address there, which change if its
-    // folder was lost or it has moved. Returns null on success, and otherwise the reason for the failure.
+    // Reads the cluster metadata. If this process has a slot, stores the voter's present id and address in the slot.
+    // The id changes if the voter's folder was lost, and the address if the process has moved. Returns null on success,
+    // and otherwise the reason for the failure.
     private async Task<string?> UpdateSlotAsync()
     {
         try

@@ -7,8 +7,8 @@ using Diststore.Server.Connections.Cluster;
 namespace Diststore.Silo.Voters;
 
 /// <summary>
-/// Answers the calls of other nodes to the voter of this process: HTTP/1.1 with JSON, behind the handshake that all
-/// ports inside the cluster have.
+/// Answers the calls of other nodes to the voter of this process: HTTP/1.1 with JSON. With a cluster key, each
+/// connection begins with the handshake of <see cref="ConnectionGuard"/>.
 /// </summary>
 internal static class VoterServer
 {
@@ -17,11 +17,11 @@ internal static class VoterServer
 
     private const int MaxConnections = 2000;
 
-    /// <summary>Listens on a port.</summary>
+    /// <summary>Configures Kestrel to listen on the voter's endpoint.</summary>
     public static void Listen(WebApplicationBuilder builder, IPEndPoint endpoint, IReadOnlyList<string> clusterKeys)
     {
-        // ASP.NET traces requests with the ActivitySource in its services, and no exporter listens to this one.
-        // Otherwise each call to a voter would be exported as a trace of its own.
+        // Replace ASP.NET's ActivitySource with a source to which no exporter listens. Otherwise each call to a voter
+        // would be exported as a trace of its own.
         builder.Services.AddSingleton(new ActivitySource("Diststore.Voters"));
         builder.WebHost.UseKestrelCore();
         builder.WebHost.ConfigureKestrel(kestrel =>
@@ -30,7 +30,7 @@ internal static class VoterServer
             kestrel.Limits.MaxRequestBodySize = MaxBytes;
 
             // With a cluster key, Kestrel needs no limit: ConnectionGuard limits the connections that have not
-            // completed the handshake, and only processes with the key can complete it.
+            // completed the handshake, and only processes with the cluster key can complete the handshake.
             kestrel.Limits.MaxConcurrentConnections = clusterKeys.Count > 0 ? null : MaxConnections;
             kestrel.Listen(endpoint, listen =>
             {
@@ -47,7 +47,7 @@ internal static class VoterServer
     public static async Task ServeAsync(HttpContext context, IVoter voter)
     {
         // Without a cluster key, a malicious web page could make a browser call this port. Such a request always has
-        // the header Origin, and a call of a node never has it.
+        // the header Origin, and a request from a node never does.
         if (context.Request.Headers.Origin.Count > 0)
         {
             context.Response.StatusCode = StatusCodes.Status403Forbidden;
@@ -102,7 +102,7 @@ internal static class VoterServer
             _ => null,
         };
 
-    // Returns false for a change of the voters with an empty list or a null in it. The JSON serializer rejects null
+    // Returns false for a VotersChange whose Members are empty or contain null. The JSON serializer rejects null
     // properties, but not null items of an array.
     private static bool IsComplete(MetadataChange change)
     {

@@ -6,8 +6,8 @@ namespace Diststore.Storage.Bindings;
 /// <summary>Options of the database or of a column family, see <see cref="EngineOptions"/>.</summary>
 internal sealed class DatabaseOptions : IDisposable
 {
-    // Registers how the native library of RocksDB (the engine) is found. This must precede the first native call. It is
-    // here because each use of the engine begins by creating these options.
+    // Registers how RocksDB's native library is found. The registration must precede the first native call. It belongs
+    // to this class because each use of RocksDB begins by creating a DatabaseOptions.
     static DatabaseOptions() => NativeLibrary.SetDllImportResolver(typeof(Native).Assembly, FindLibrary);
 
     public nint Handle { get; } = Native.rocksdb_options_create();
@@ -15,7 +15,7 @@ internal sealed class DatabaseOptions : IDisposable
     public void Dispose() => Native.rocksdb_options_destroy(Handle);
 
     // Tries the usual library, and then the one with the suffix "-musl". For systems with the C library musl, such as
-    // Alpine, only the latter is published (Directory.Build.targets).
+    // Alpine, only the "-musl" library is published (Directory.Build.targets).
     private static nint FindLibrary(string name, Assembly assembly, DllImportSearchPath? paths)
     {
         if (NativeLibrary.TryLoad(name, assembly, paths, out nint library))
@@ -32,7 +32,10 @@ internal sealed class DatabaseOptions : IDisposable
     }
 }
 
-/// <summary>Options of reads. Keep a reference while the engine uses them, because the finalizer frees them.</summary>
+/// <summary>
+/// Options of reads. Keep a reference to this object while RocksDB reads, because the finalizer frees the native
+/// options.
+/// </summary>
 internal sealed class EngineReadOptions
 {
     public nint Handle { get; } = Native.rocksdb_readoptions_create();
@@ -113,10 +116,12 @@ internal sealed unsafe class WriteBatch : IDisposable
     }
 }
 
-/// <summary>Iterates over rows. It also ends after an error: check <see cref="TakeError"/>.</summary>
+/// <summary>
+/// Iterates over rows. An error looks like the end of the rows, so check <see cref="TakeError"/> at the end.
+/// </summary>
 internal sealed unsafe class Iterator(RocksDb db, ColumnFamily family, EngineReadOptions options) : IDisposable
 {
-    private readonly EngineReadOptions _options = options; // keeps their finalizer from freeing them too early
+    private readonly EngineReadOptions _options = options; // held only so that the finalizer does not run too early
     private nint _handle = Native.rocksdb_create_iterator_cf(db.Handle, options.Handle, db[family]);
 
     public bool IsValid => Native.rocksdb_iter_valid(_handle) != 0;
@@ -142,7 +147,7 @@ internal sealed unsafe class Iterator(RocksDb db, ColumnFamily family, EngineRea
     public void Next() => Native.rocksdb_iter_next(_handle);
 
     /// <summary>
-    /// Returns a pointer to the native text of the error, which the caller frees; 0 if there is no error.
+    /// Returns a pointer to the native error text, or 0 if there is no error. The caller must free the text.
     /// </summary>
     public nint TakeError()
     {

@@ -8,8 +8,9 @@ namespace Diststore.Storage.Bindings;
 
 /// <summary>
 /// The functions of RocksDB's C interface (c.h) that the store uses, with their original names. A wrapper library that
-/// binds all functions at run time would take most of a node's start time. A parameter <c>error</c> must be 0 before
-/// the call, because RocksDB frees any other value. After a failure it points to a text, which the caller frees.
+/// binds all functions at run time would take most of a node's start time. Each parameter named <c>error</c> must be 0
+/// before the call, because RocksDB would treat any other value as a pointer and free it. After a failure, <c>error</c>
+/// points to a text, which the caller must free.
 /// </summary>
 internal static unsafe partial class Native
 {

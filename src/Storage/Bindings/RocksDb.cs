@@ -2,7 +2,10 @@ using System.Runtime.InteropServices;
 
 namespace Diststore.Storage.Bindings;
 
-/// <summary>An open RocksDB database with its column families. Dispose iterators and snapshots before it.</summary>
+/// <summary>
+/// An open RocksDB database with its column families. Dispose all iterators and snapshots before you dispose the
+/// database.
+/// </summary>
 internal sealed unsafe class RocksDb : IDisposable
 {
     private readonly nint[] _families; // native handles, indexed by ColumnFamily
@@ -17,7 +20,7 @@ internal sealed unsafe class RocksDb : IDisposable
     public nint Handle { get; private set; }
 
     /// <summary>
-    /// RocksDB's own sequence number of its last write. It is unrelated to the sequence of a log position.
+    /// RocksDB's own sequence number of its last write. This number is unrelated to the sequence of a log position.
     /// </summary>
     public long Sequence => (long)Native.rocksdb_get_latest_sequence_number(Handle);
 
@@ -43,7 +46,7 @@ internal sealed unsafe class RocksDb : IDisposable
         }
     }
 
-    /// <summary>Returns the existing families.</summary>
+    /// <summary>Returns the column families that the database in a folder has.</summary>
     /// <exception cref="RocksDbException">The database cannot be read.</exception>
     public static IReadOnlyCollection<ColumnFamily> FamiliesOf(string path)
     {
@@ -123,7 +126,7 @@ internal sealed unsafe class RocksDb : IDisposable
         Handle = 0;
     }
 
-    // RocksDB copies the options while it opens the database, so this frees them before it returns.
+    // Frees the native options before returning. That is safe, because RocksDB keeps its own copy of the options.
     private static RocksDb Open(string path, long blockCacheBytes, bool isReadOnly)
     {
         ColumnFamily[] families = Enum.GetValues<ColumnFamily>(); // in the order of their numbers
@@ -131,8 +134,7 @@ internal sealed unsafe class RocksDb : IDisposable
         DatabaseOptions[] familyOptions = EngineOptions.Families(families, blockCacheBytes);
         string[] names = [.. families.Select(EngineOptions.Name)];
         nint[] optionHandles = [.. familyOptions.Select(static options => options.Handle)];
-        nint[] familyHandles = new nint[families.Length]; // the engine fills them in
-        const byte AllowWalFiles = 0; // the argument failIfLogExists: false
+        nint[] familyHandles = new nint[families.Length]; // the native call below fills this array
         nint db;
         nint error = 0;
         fixed (nint* optionsStart = optionHandles)
@@ -147,7 +149,7 @@ internal sealed unsafe class RocksDb : IDisposable
                     names,
                     optionsStart,
                     familiesStart,
-                    AllowWalFiles,
+                    failIfLogExists: 0, // false: the database may have a write-ahead log
                     ref error
                 );
             }
@@ -185,7 +187,7 @@ internal sealed class RocksDbException(string message) : Exception(message)
         }
     }
 
-    /// <summary>Returns the text of an error, and frees the original.</summary>
+    /// <summary>Copies the native text of an error into a string, and frees the native text.</summary>
     public static string TakeMessage(nint error)
     {
         string text = Marshal.PtrToStringUTF8(error) ?? "";

@@ -7,21 +7,21 @@ namespace Diststore.Storage.Files;
 
 /// <summary>The result of reading the watermark file, which shows whether a store has lost writes.</summary>
 /// <param name="Sequence">
-/// The number that RocksDB's own count of writes must reach when it has read its write-ahead log. After a reboot this
-/// is the last fsynced write. After a crash of the process alone, it is the last write that the operating system
-/// received.
+/// The minimum that RocksDB's own sequence number must reach once the write-ahead log is replayed. After a reboot, the
+/// minimum is the number of the last fsynced write. Without a reboot, the minimum is the number of the last write that
+/// the operating system received.
 /// </param>
 /// <param name="IsManifestCut">
-/// True if RocksDB's manifest, its list of table files, is shorter than it was. The manifest then lacks the newest
-/// table files, and RocksDB would delete them.
+/// True if RocksDB's manifest, the list of table files, is shorter than the recorded length. The manifest then lacks
+/// the newest table files, and RocksDB would delete those files.
 /// </param>
 public readonly record struct DurableWatermark(long Sequence, bool IsManifestCut);
 
 /// <summary>
-/// The data directory of a store. Adds to the files of RocksDB (the engine) a lock, a file that records damage, the
-/// quarantined stores (<see cref="QuarantineFolders"/>), and the <em>watermark</em>. The watermark is a file that
-/// records how far the engine's write-ahead log (WAL) and manifest were written. The engine alone would not notice that
-/// their ends are lost.
+/// The data directory of a store. Besides the files of RocksDB (the engine), the directory has a lock file, a file that
+/// records damage, the quarantined stores (<see cref="QuarantineFolders"/>), and the <em>watermark</em>. The watermark
+/// is a file that records how far the engine's write-ahead log (WAL) and manifest were written. The engine alone would
+/// not notice if the WAL or the manifest has lost its end.
 /// </summary>
 public sealed class DataDirectory : IDisposable
 {
@@ -30,22 +30,23 @@ public sealed class DataDirectory : IDisposable
     private const string DamageName = "diststore.damaged";
 
     // The watermark file has four numbers: the engine's sequence of the last fsynced write, that of the last write that
-    // the operating system received, the number in the manifest's file name, and the manifest's length. Each is
-    // followed by its complement, so that a changed byte shows. The file ends with the boot id (see BootId).
-    private const int NumberBytes = 2 * sizeof(long);
+    // the operating system received, the number in the manifest's file name, and the manifest's length. Each number is
+    // followed by its bitwise complement, so that ReadNumber detects a changed byte. The file ends with the boot id
+    // (see BootId).
+    private const int CheckedNumberBytes = 2 * sizeof(long);
     private const int FsyncedSequenceOffset = 0;
-    private const int WrittenSequenceOffset = NumberBytes;
-    private const int ManifestNumberOffset = 2 * NumberBytes;
-    private const int ManifestLengthOffset = 3 * NumberBytes;
-    private const int BootIdOffset = 4 * NumberBytes;
+    private const int WrittenSequenceOffset = CheckedNumberBytes;
+    private const int ManifestNumberOffset = 2 * CheckedNumberBytes;
+    private const int ManifestLengthOffset = 3 * CheckedNumberBytes;
+    private const int BootIdOffset = 4 * CheckedNumberBytes;
     private const int WatermarkBytes = BootIdOffset + 16;
 
     private const int MaxNewStoreWalBytes = 256; // a new store has written only its identity row
     private const string ManifestPrefix = "MANIFEST-";
 
-    // All files of a store except diststore.lock ("LOCK" and "LOG" are the engine's own lock and text log). They are
-    // deleted and moved in this order. The watermark comes last, so after an interruption the folder is still
-    // recognized as the remains of a store.
+    // All files of a store except diststore.lock ("LOCK" and "LOG" are the engine's own lock and text log). The files
+    // are deleted and moved in the order of this list. The watermark comes last, so after an interruption the folder is
+    // still recognized as the remains of a store.
     private static readonly string[] StoreFilePatterns =
     [
         "CURRENT",
@@ -84,9 +85,9 @@ public sealed class DataDirectory : IDisposable
     public bool HasCurrentFile => File.Exists(Path.Combine(_path, "CURRENT"));
 
     /// <summary>
-    /// True if the folder has a watermark, a table file or a WAL file, even an empty one. A manifest does not count:
-    /// the engine creates it before <c>CURRENT</c> and the WAL, so a manifest alone means that the process ended while
-    /// it created the store.
+    /// True if the folder has a watermark, a table file or a WAL file, even an empty one. A manifest does not count,
+    /// because the engine creates the manifest before <c>CURRENT</c> and the WAL. So a manifest alone means that the
+    /// creation of the store was interrupted.
     /// </summary>
     public bool HasWatermarkOrDataFiles =>
         File.Exists(Path.Combine(_path, WatermarkName))
@@ -102,7 +103,8 @@ public sealed class DataDirectory : IDisposable
         || new DirectoryInfo(_path).EnumerateFiles("*.log").Sum(static log => log.Length) > MaxNewStoreWalBytes;
 
     /// <summary>
-    /// The length of the engine's manifest as recorded last, in bytes. It grows with each new or deleted table file.
+    /// The last recorded length of the engine's manifest, in bytes. The manifest grows with each new or deleted table
+    /// file.
     /// </summary>
     public long ManifestLength { get; private set; }
 
@@ -150,13 +152,13 @@ public sealed class DataDirectory : IDisposable
 
     /// <summary>Locks the folder of a stopped node, to replace or delete its store.</summary>
     /// <exception cref="StoreOpenException">
-    /// A node is running on the folder, or it has other files and no store.
+    /// A node is running on the folder, or the folder has foreign files and no store.
     /// </exception>
     public static DataDirectory AcquireStopped(string path)
     {
         if (Directory.Exists(path) && !ContainsStore(path) && Directory.EnumerateFileSystemEntries(path).Any(IsForeign))
         {
-            // The folder may be another program's. Acquire would change its permissions, and a file such as
+            // The folder may be another program's. Acquire would change the folder's permissions, and a file such as
             // /var/log/syslog.log would be taken for a file of the store.
             throw new StoreOpenException(
                 StoreOpenProblem.Unusable,
@@ -177,7 +179,8 @@ public sealed class DataDirectory : IDisposable
         }
     }
 
-    // A data directory without a store may still have these folders: lost+found, the voter's, and the quarantine.
+    // A data directory without a store may still have these folders: "lost+found" of the file system, "voter" with the
+    // cluster metadata, and the folder of the quarantined stores.
     private static bool IsForeign(string entry) =>
         Path.GetFileName(entry) is not ("lost+found" or "voter" or QuarantineFolders.FolderName);
 
@@ -273,7 +276,8 @@ public sealed class DataDirectory : IDisposable
 
     /// <summary>
     /// Reads the watermark, and compares the manifest's length with the recorded one. The caller compares the returned
-    /// sequence with the engine's. A recorded number that is missing or damaged counts as 0, which any store satisfies.
+    /// sequence with the engine's. A recorded number that is missing or damaged counts as 0, and so requires nothing of
+    /// the store.
     /// </summary>
     public DurableWatermark ReadWatermark()
     {
@@ -319,7 +323,7 @@ public sealed class DataDirectory : IDisposable
         }
     }
 
-    // Returns the manifest that CURRENT names, or null if it does not exist.
+    // Returns the manifest that CURRENT names, or null if either file is missing.
     private FileInfo? FindManifest()
     {
         string current = Path.Combine(_path, "CURRENT");
@@ -366,8 +370,8 @@ public sealed class DataDirectory : IDisposable
     }
 
     /// <summary>
-    /// Records the engine's sequence of the last fsynced write. Does not fsync the watermark file: if a power loss
-    /// leaves an older number in it, the WAL still reaches that number.
+    /// Records the engine's sequence of the last fsynced write. Does not fsync the watermark file: after a power loss
+    /// the file may have an older, lower sequence, which is still a valid minimum.
     /// </summary>
     public void RecordFsynced(long sequence)
     {
@@ -396,8 +400,8 @@ public sealed class DataDirectory : IDisposable
         _lockFile.Dispose();
     }
 
-    // Fsyncs the manifest first, because the engine may not have done so for its latest record yet. Otherwise, after a
-    // power loss, an intact manifest could be shorter than the recorded length.
+    // Fsyncs the manifest first, because the engine may not have fsynced the manifest's latest record yet. Otherwise,
+    // after a power loss, an intact manifest could be shorter than the recorded length.
     private void RecordManifestLength()
     {
         if (_manifestFile?.Length is { } length && length != ManifestLength)
@@ -411,7 +415,7 @@ public sealed class DataDirectory : IDisposable
     // Needs no lock: each number of the watermark is written by only one thread, in place and with one system call.
     private void WriteWatermarkField(long number, long offset)
     {
-        Span<byte> bytes = stackalloc byte[NumberBytes];
+        Span<byte> bytes = stackalloc byte[CheckedNumberBytes];
         WriteNumber(bytes, number);
         RandomAccess.Write(_watermarkFile!, bytes, offset);
     }
@@ -444,7 +448,8 @@ public sealed class DataDirectory : IDisposable
     // The codes of a locked file on Linux, macOS and Windows.
     private static bool IsLockedByAnotherProcess(IOException e) => e.HResult is 11 or 35 or unchecked((int)0x80070020);
 
-    // Linux draws a new id at each boot. Other systems give an empty id, so only fsynced writes are checked there.
+    // Linux draws a new id at each boot. On other systems this method returns an empty id, and ReadWatermark then
+    // requires only the fsynced writes.
     private static Guid BootId()
     {
         const string BootIdFile = "/proc/sys/kernel/random/boot_id";

@@ -18,8 +18,8 @@ internal readonly partial record struct FileStatus(int User, int Group)
     private const int GroupOffset = 24;
 
     /// <summary>
-    /// Returns the owner and group of a path. If the path is a symbolic link, these are those of its target, or with
-    /// <paramref name="ofLink"/> those of the link itself.
+    /// Returns the owner and group of a path. For a symbolic link, the result describes the link's target. If
+    /// <paramref name="ofLink"/> is true, the result describes the link itself.
     /// </summary>
     /// <exception cref="FileNotFoundException">The path does not exist.</exception>
     /// <exception cref="IOException">The status cannot be read.</exception>

@@ -17,7 +17,8 @@ public static partial class OwnerImpersonation
     private const int SetGroupsOnArm64 = 159;
 
     /// <summary>
-    /// Runs <paramref name="work"/> as the owner of a folder if this process is root's; otherwise directly.
+    /// Runs <paramref name="work"/> with the permissions of the folder's owner, if this process runs as root. Otherwise
+    /// the permissions stay as they are.
     /// </summary>
     /// <exception cref="StoreOpenException">Root cannot work safely in the folder.</exception>
     public static T Run<T>(string path, Func<T> work)
@@ -35,8 +36,8 @@ public static partial class OwnerImpersonation
         }
 
         // setfsuid(2) applies to one thread, so the work gets a thread of its own. Threads that the work starts, such
-        // as the engine's, inherit the owner's permissions and keep them. A process that restores a store must
-        // therefore do nothing else.
+        // as RocksDB's, inherit the owner's permissions and keep them. A process that restores a store must therefore
+        // do nothing else.
         T? result = default;
         ExceptionDispatchInfo? failure = null;
         var thread = new Thread(() =>
@@ -58,8 +59,9 @@ public static partial class OwnerImpersonation
     }
 
     /// <summary>
-    /// Returns the owner of a folder. If it does not exist yet, this is the owner of the nearest parent. Rejects links
-    /// that belong to a third user, because they could lead to anybody's folder.
+    /// Returns the owner of a folder. If the folder does not exist yet, returns the owner of the nearest existing
+    /// parent. Throws if the path has a link that belongs neither to root nor to that owner, because such a link could
+    /// lead to anybody's folder.
     /// </summary>
     internal static FileStatus OwnerOf(string path)
     {
@@ -107,7 +109,8 @@ public static partial class OwnerImpersonation
         // The call is setgroups(size: 0, list: NULL).
         bool areGroupsDropped = CallSystem(setGroupsCallNumber, first: 0, second: 0) == 0;
 
-        // These calls report no errors. So the condition below reads the ids back by calling them with InvalidId.
+        // setfsgid and setfsuid report no errors. So the condition below calls both again with InvalidId, which only
+        // returns the current id.
         _ = SetFileSystemGroup(owner.Group);
         _ = SetFileSystemUser(owner.User);
         if (
@@ -125,7 +128,7 @@ public static partial class OwnerImpersonation
 
         // The owner must be able to read this program. Otherwise loading an assembly would fail in the middle of the
         // work. This thread now has the owner's permissions, so Exists returns false if the owner cannot reach the
-        // folder.
+        // program's folder.
         if (!Directory.Exists(AppContext.BaseDirectory))
         {
             throw Unusable(

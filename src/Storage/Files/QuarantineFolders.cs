@@ -5,9 +5,9 @@ namespace Diststore.Storage.Files;
 /// <summary>
 /// The quarantined stores of a data directory, each in a folder of its own below <c>kept</c>. To quarantine a store,
 /// <see cref="Mark"/> writes a marker file into the data directory. The marker contains the store's description. The
-/// next <see cref="DataDirectory.Acquire"/> moves the store's files. It moves the marker last, and renames it to
-/// <c>kept.json</c>. So an interrupted move continues at the next start, and a folder with <c>kept.json</c> is
-/// complete.
+/// next <see cref="DataDirectory.Acquire"/> moves the store's files into a new folder below <c>kept</c>. The marker is
+/// moved last, and gets the name <c>kept.json</c>. So an interrupted move continues at the next start, and a folder
+/// with <c>kept.json</c> is complete.
 /// </summary>
 /// <param name="dataPath">The data directory.</param>
 public sealed class QuarantineFolders(string dataPath)
@@ -21,7 +21,8 @@ public sealed class QuarantineFolders(string dataPath)
     private const string MarkerPrefix = "diststore.keep-"; // followed by the name of the quarantined store
     private const string DescriptionName = "kept.json";
 
-    // RocksDB's temporary files also end in .dbtmp, so a leftover of this file is deleted or moved along with them.
+    // The name ends in .dbtmp, like RocksDB's temporary files. So DataDirectory deletes or moves a leftover file of
+    // this name together with the store's files.
     private const string TemporaryName = "diststore.keep.dbtmp";
 
     private readonly string _keptFolder = Path.Combine(dataPath, FolderName);
@@ -97,8 +98,8 @@ public sealed class QuarantineFolders(string dataPath)
     }
 
     /// <summary>
-    /// Marks the store in <see cref="RepairedPath"/> as ready. The next <see cref="DataDirectory.Acquire"/> moves it
-    /// into the data directory, if the store there is missing or marked for quarantine.
+    /// Marks the store in <see cref="RepairedPath"/> as ready. The next <see cref="DataDirectory.Acquire"/> moves that
+    /// store into the data directory, if the data directory has no store or one that is marked for quarantine.
     /// </summary>
     public void MarkRepairedReady() => WriteAtomically(Path.Combine(RepairedPath, TemporaryName), ReadyFile, "");
 
@@ -112,7 +113,7 @@ public sealed class QuarantineFolders(string dataPath)
     }
 
     /// <summary>
-    /// Deletes a quarantined store. The description goes last, so that an interrupted call can be repeated.
+    /// Deletes a quarantined store. The description is deleted last, so that an interrupted call can be repeated.
     /// </summary>
     public void Delete(string name)
     {
@@ -164,9 +165,9 @@ public sealed class QuarantineFolders(string dataPath)
 
         if (File.Exists(ReadyFile))
         {
-            // RocksDB's file CURRENT is the first one that is moved. So if the repaired store lacks it, an earlier move
-            // was interrupted and must continue. A new move begins only if the data directory has no store. A store
-            // that is still there was not marked for quarantine, and must stay.
+            // RocksDB's file CURRENT is moved first. So if the repaired store lacks CURRENT, an earlier move was
+            // interrupted and must continue. A new move begins only if the data directory has no store. If the data
+            // directory still has a store, that store was not marked for quarantine and must stay.
             bool wasInterrupted = !File.Exists(Path.Combine(RepairedPath, "CURRENT"));
             if (wasInterrupted || !listStoreFiles(dataPath).Any())
             {
@@ -174,7 +175,7 @@ public sealed class QuarantineFolders(string dataPath)
             }
         }
 
-        DiscardRepaired(); // what is left: an emptied folder, or a store that is unfinished or not used
+        DiscardRepaired(); // deletes the emptied folder, or a repaired store that is unfinished or was not moved
     }
 
     private void MoveToQuarantine(string marker, IEnumerable<string> files)
@@ -198,7 +199,8 @@ public sealed class QuarantineFolders(string dataPath)
     private string? FindMarker() =>
         Directory.Exists(dataPath) ? Directory.EnumerateFiles(dataPath, MarkerPrefix + "*").FirstOrDefault() : null;
 
-    // Writes a temporary file and renames it, so that the file is complete or absent, also after a power loss.
+    // Writes the text to `temporary`, and renames that to `file`. So `file` is never incomplete, even after a power
+    // loss.
     private static void WriteAtomically(string temporary, string file, string text)
     {
         using (var stream = new FileStream(temporary, FileMode.Create, FileAccess.Write))

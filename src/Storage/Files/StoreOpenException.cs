@@ -18,14 +18,17 @@ public enum StoreOpenProblem
     /// <summary>The store is inconsistent, or an earlier process found it damaged.</summary>
     Corrupt = 4,
 
-    /// <summary>RocksDB's write-ahead log or its manifest is shorter than it was, so writes are missing.</summary>
+    /// <summary>RocksDB's write-ahead log or manifest has lost its end, so writes are missing.</summary>
     Truncated = 5,
 
     /// <summary>The disk is full. The store can be opened when there is space again.</summary>
     DiskFull = 6,
 }
 
-/// <summary>A data directory was not opened and not changed. The message is one sentence for the operator.</summary>
+/// <summary>
+/// Reports that a data directory could not be opened, and was left unchanged. The message is one sentence for the
+/// operator.
+/// </summary>
 public sealed class StoreOpenException(StoreOpenProblem problem, string message, Exception? inner = null)
     : Exception(message, inner)
 {

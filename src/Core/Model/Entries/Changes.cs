@@ -4,15 +4,17 @@ namespace Diststore.Core.Model.Entries;
 /// The position from which a watcher continues.
 /// <para>
 /// A new watcher first reads all existing entries, from the beginning of the feed. This is its first pass. If a key
-/// that it has received is deleted during that pass, it must also receive the tombstone. Tombstones from before the
-/// pass do not matter to it. The token therefore carries <paramref name="SnapshotThrough"/> until the pass has reached
-/// it. The pass can continue as long as no tombstone after that position was purged.
+/// that the watcher has received is deleted during that pass, the watcher must also receive the tombstone. The watcher
+/// does not need tombstones from before the pass. So the token carries <paramref name="SnapshotThrough"/>, the applied
+/// position when the pass began, until the watcher has reached that position. The pass can continue as long as no
+/// tombstone after that position was purged.
 /// </para>
 /// <para>
 /// The feed has only each key's latest change. So if a key has changed twice before a page is read, the page skips the
-/// earlier change. A forced election or a restored backup can lose that change and make the earlier one valid again. A
-/// watcher that continues after the earlier change would miss it. The token therefore carries
-/// <paramref name="ReadAt"/>, and is valid only while the primary's log still contains that position.
+/// earlier change. A forced election or a restored backup can lose the later change, and so make the earlier change the
+/// latest again. A watcher that continues from a position after the earlier change would never receive that change. The
+/// token therefore carries <paramref name="ReadAt"/>, and is valid only while the primary's log still contains that
+/// position.
 /// </para>
 /// </summary>
 /// <param name="Position">
@@ -21,7 +23,8 @@ namespace Diststore.Core.Model.Entries;
 /// </param>
 /// <param name="SnapshotThrough">The applied position when the first pass began; zero after that pass.</param>
 /// <param name="ReadAt">
-/// The applied position when the page was read; zero unless it is later than the other two positions.
+/// The applied position when the page was read; zero unless that position is later than both
+/// <paramref name="Position"/> and <paramref name="SnapshotThrough"/>.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.resumetoken")]
 public readonly record struct ResumeToken(
@@ -37,18 +40,19 @@ public readonly record struct ResumeToken(
     public bool IsStart => this == Start;
 
     /// <summary>
-    /// The position after which the watcher needs every tombstone. If a later one was purged, the token is invalid.
+    /// The position after which the watcher needs every tombstone. If a tombstone after this position was purged, the
+    /// token is invalid.
     /// </summary>
     public LogPosition CompactionBound => SnapshotThrough == LogPosition.Zero ? Position : SnapshotThrough;
 
     /// <summary>
-    /// The latest position that the watcher has seen. If the primary's log lacks it, the token is invalid.
+    /// The latest position that the watcher has seen. If the primary's log lacks this position, the token is invalid.
     /// </summary>
     public LogPosition HistoryBound => ReadAt == LogPosition.Zero ? CompactionBound : ReadAt;
 
     /// <summary>
-    /// Creates the token for a position in a page. It leaves out each of the other two positions that is no longer
-    /// ahead.
+    /// Creates the token for a position in a page. The token includes <paramref name="snapshotThrough"/> only if that
+    /// is later than <paramref name="position"/>, and <paramref name="readAt"/> only if that is later than both.
     /// </summary>
     public static ResumeToken At(LogPosition position, LogPosition snapshotThrough, LogPosition readAt)
     {
@@ -119,7 +123,7 @@ public readonly record struct ResumeToken(
 }
 
 /// <summary>A read of the change feed.</summary>
-/// <param name="Since">The token after which to read; <see cref="ResumeToken.Start"/> for all entries.</param>
+/// <param name="Since">The resume token after which to read; <see cref="ResumeToken.Start"/> for all entries.</param>
 /// <param name="Wait">How long to wait for the first change, at most <see cref="MaxWait"/>.</param>
 /// <param name="Filter">Selects the keys, and decides whether the values are included.</param>
 [GenerateSerializer, Immutable, Alias("diststore.changesquery")]
@@ -143,8 +147,8 @@ public enum ChangesOutcome
     Page = 0,
 
     /// <summary>
-    /// Tombstones that the watcher needs were purged, or the primary's log lacks the token's position. The watcher must
-    /// start over with a listing.
+    /// Tombstones that the watcher needs were purged, or the primary's log lacks the resume token's position. The
+    /// watcher must start over with a listing.
     /// </summary>
     Gone = 1,
 
@@ -161,8 +165,8 @@ public enum ChangesOutcome
 /// <param name="Node">The name of the node that answered.</param>
 /// <param name="Detail">An explanation for the caller if there is no page.</param>
 /// <param name="Through">
-/// The position through which the feed was scanned; zero if it was not. It can be later than the last change, because
-/// internal rows and keys that do not match the filter are skipped.
+/// The position through which the feed was scanned; zero if nothing was scanned. The position can be later than the
+/// last change, because internal rows and keys that do not match the filter are skipped.
 /// </param>
 /// <param name="SnapshotThrough">
 /// See <see cref="ResumeToken.SnapshotThrough"/>; zero after the watcher's first pass.
@@ -201,6 +205,8 @@ public sealed record ChangesResult(
     /// <summary>True if this is a page without changes.</summary>
     public bool IsEmptyPage => Outcome == ChangesOutcome.Page && Count == 0;
 
-    /// <summary>Returns the token for a change of this page, or for <see cref="Through"/>.</summary>
+    /// <summary>
+    /// Returns the resume token for a position: the version of a change in this page, or <see cref="Through"/>.
+    /// </summary>
     public ResumeToken TokenAt(LogPosition change) => ResumeToken.At(change, SnapshotThrough, ReadAt);
 }

@@ -2,21 +2,24 @@ namespace Diststore.Core.Model.Entries;
 
 /// <summary>
 /// A Redis command that the primary evaluates against the newest state of its keys. Only an
-/// <see cref="ICommandEvaluator"/> knows what it means. Its result is ordinary entries, so replication, copies and
-/// backups know nothing of commands.
+/// <see cref="ICommandEvaluator"/> knows what a command means. A command writes ordinary entries, so replication,
+/// copies and backups know nothing of commands.
 /// </summary>
 /// <param name="Arguments">The name and the arguments, as the client sent them.</param>
-/// <param name="Keys">The keys that it may read or write, as they are stored.</param>
+/// <param name="Keys">
+/// The keys that the command may read or write. These are the store's keys, which can differ from the Redis keys in
+/// <paramref name="Arguments"/>.
+/// </param>
 /// <param name="ReadsValues">
-/// True if it needs the values of these keys, and not only their metadata (<see cref="EntryHead"/>).
+/// True if the command needs the values of these keys, and not only their metadata (<see cref="EntryHead"/>).
 /// </param>
 /// <param name="Protocol">The version of the Redis protocol (RESP) for the reply: 2 or 3.</param>
 /// <param name="Parts">
-/// The commands inside this one, as those of a Redis transaction (<c>MULTI</c> to <c>EXEC</c>). They have no parts
-/// themselves.
+/// The commands inside this one, such as the commands between <c>MULTI</c> and <c>EXEC</c>. A part has no parts of its
+/// own.
 /// </param>
 /// <param name="Versions">
-/// For each of <paramref name="Keys"/>, the entry version that it must still have, as after <c>WATCH</c>.
+/// For each of <paramref name="Keys"/>, the version that the key must still have, as after <c>WATCH</c>.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.command")]
 public sealed record Command(
@@ -29,8 +32,9 @@ public sealed record Command(
 )
 {
     /// <summary>
-    /// The limit for the total size of the values that commands load, their new entries and their replies, in bytes.
-    /// The primary ends a batch when its commands reach this limit. A single Redis transaction must not exceed it.
+    /// The limit in bytes for the sum of three sizes: the values that commands load, the entries that they write, and
+    /// their replies. The primary ends a batch when the batch's commands reach this limit. A single Redis transaction
+    /// must not exceed the limit.
     /// </summary>
     public const int MaxBytes = 4 << 20;
 
@@ -70,11 +74,14 @@ public sealed record Command(
 
 /// <summary>The result of a run of commands.</summary>
 /// <param name="Replies">
-/// The replies to the first commands, at least one. The others were not evaluated, because the batch was full. A reply
-/// is <see langword="null"/> if the run was repeated, and the reply was too long for the idempotency record of the
-/// earlier attempt.
+/// The replies to the first commands, at least one. The remaining commands were not evaluated, because the batch was
+/// full. A reply is <see langword="null"/> if the run was repeated, and the reply was too long for the idempotency
+/// record of the earlier attempt.
 /// </param>
-/// <param name="Versions">The newest version of each key of these commands, tombstones included; zero for none.</param>
+/// <param name="Versions">
+/// The newest version of each key of the evaluated commands. A deleted key has the version of its tombstone. A key with
+/// neither an entry nor a tombstone has the version zero.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.runresult")]
 public sealed record RunResult([property: Id(0)] byte[]?[] Replies, [property: Id(1)] KeyVersion[] Versions);
 

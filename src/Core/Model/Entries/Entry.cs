@@ -26,8 +26,8 @@ public sealed record Entry(
     public bool IsTombstone => Value is null;
 
     /// <summary>
-    /// Returns the interned string for a media type if there is one, as for those that are literals in the code. Many
-    /// entries then share one string, which saves memory.
+    /// Returns the interned instance of a media type if there is one, and otherwise the argument. Media types that are
+    /// string literals in the code are interned. Many entries then share one string, which saves memory.
     /// </summary>
     public static string? SharedContentType(string? contentType)
     {

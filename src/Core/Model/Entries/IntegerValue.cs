@@ -13,8 +13,9 @@ internal static class IntegerValue
     public const int MaxBytes = 20;
 
     /// <summary>
-    /// Computes the sum of a key's value and an increment, without storing it. A missing key counts as 0. Returns
-    /// <see langword="null"/> on success, or an error message if the value is not an integer or the sum overflows.
+    /// Computes the sum of a key's value and an increment, without storing it. A key that does not exist counts as 0.
+    /// Returns <see langword="null"/> on success, or an error message if the value is not an integer or the sum
+    /// overflows.
     /// </summary>
     public static string? AddOrGetError(in KeyState state, long increment, out long sum)
     {

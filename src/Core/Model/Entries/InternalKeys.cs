@@ -9,8 +9,9 @@ namespace Diststore.Core.Model.Entries;
 public static class InternalKeys
 {
     /// <summary>
-    /// The key of the row whose value is a sequence, as decimal text. Idempotency records that were written through
-    /// that sequence have expired. Short-lived records have a row of their own.
+    /// The key of the row that tells which idempotency records have expired. The row's value is a sequence, as decimal
+    /// text: all records with that sequence or a lower one have expired. For short-lived records, see
+    /// <see cref="ShortIdempotencyExpiredThrough"/>.
     /// </summary>
     public const string IdempotencyExpiredThrough = "\0void";
 
@@ -25,8 +26,8 @@ public static class InternalKeys
 
     private const int HashBytes = 32;
 
-    // Short-lived records use a shorter hash to save space. There can be millions of them, and the store keeps each row
-    // key twice: in the record's row and in the change index.
+    // Short-lived records use a shorter hash to save space. There can be millions of such records, and the store keeps
+    // each row key twice: in the record's row and in the change index.
     private const int ShortHashBytes = 16;
     private static readonly int ShortKeyLength = 1 + Base64Url.GetEncodedLength(ShortHashBytes);
 
@@ -54,7 +55,10 @@ public static class InternalKeys
         return "\0" + Base64Url.EncodeToString(shortHash);
     }
 
-    /// <summary>Returns the value of an <see cref="IdempotencyExpiredThrough"/> row; 0 if it is malformed.</summary>
+    /// <summary>
+    /// Returns the sequence in the row <see cref="IdempotencyExpiredThrough"/> or
+    /// <see cref="ShortIdempotencyExpiredThrough"/>; 0 if the row's value is malformed.
+    /// </summary>
     public static long ReadIdempotencyExpiredThrough(Entry row)
     {
         ArgumentNullException.ThrowIfNull(row);

@@ -6,8 +6,8 @@ namespace Diststore.Core.Model.Entries;
 /// </summary>
 public sealed class KeySpace
 {
-    // If a run overwrites a value that it wrote itself, the earlier value never reaches the disk. It has cost about a
-    // sixteenth of the work of a stored value, so only a sixteenth of its size stays in UsedBytes.
+    // If a run overwrites a value that the same run wrote, the overwritten value never reaches the disk. Such a value
+    // costs about a sixteenth of the work of a stored value. So only a sixteenth of its size stays in UsedBytes.
     private const int OverwrittenCostDivisor = 16;
 
     // The placeholder for the version of a changed key. The key gets its real version at the end of the run.
@@ -16,10 +16,10 @@ public sealed class KeySpace
     private readonly Dictionary<string, KeyState> _stored;
     private readonly Dictionary<string, KeyState> _changed = new(StringComparer.Ordinal);
 
-    // For each key that the current command has changed: the state that _changed had for it before the command, or null
-    // if no earlier command of the run had changed the key.
+    // For each key that the current command has changed: the key's state in _changed before the command, or null if no
+    // earlier command of the run had changed the key.
     private readonly Dictionary<string, KeyState?> _undo = new(StringComparer.Ordinal);
-    private HashSet<string>? _keysWithCountedValue; // their stored value is already in UsedBytes
+    private HashSet<string>? _keysWithCountedValue; // keys whose stored value is already counted in UsedBytes
 
     internal KeySpace(
         Dictionary<string, KeyState> stored,
@@ -70,8 +70,8 @@ public sealed class KeySpace
     public LogPosition VersionOf(string key) => StateOf(key).Head?.Version ?? LogPosition.Zero;
 
     /// <summary>
-    /// Returns the value of one of the command's <see cref="Command.ValueKeys"/>; <see langword="null"/> if it does not
-    /// exist.
+    /// Returns the value of one of the command's <see cref="Command.ValueKeys"/>; <see langword="null"/> if the key
+    /// does not exist.
     /// </summary>
     public byte[]? ValueOf(string key)
     {

@@ -2,7 +2,7 @@ namespace Diststore.Core.Model.Entries;
 
 /// <summary>The newest state of a key, tombstones included.</summary>
 /// <param name="Head">The entry without its value; <see langword="null"/> if the key never existed.</param>
-/// <param name="Value">The value, if it was read.</param>
+/// <param name="Value">The value, if it was loaded from the store or has just been written.</param>
 internal readonly record struct KeyState(EntryHead? Head, byte[]? Value)
 {
     /// <summary>The head; <see langword="null"/> if the key is deleted or never existed.</summary>

@@ -2,7 +2,9 @@ namespace Diststore.Core.Model.Entries;
 
 /// <summary>One version of a key.</summary>
 /// <param name="Key">The key.</param>
-/// <param name="Version">The version. Its epoch is 0 if only the sequence is known.</param>
+/// <param name="Version">
+/// The version. The epoch 0 stands for an unknown epoch: only the sequence is then compared.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.keyversion")]
 public readonly record struct KeyVersion([property: Id(0)] string Key, [property: Id(1)] LogPosition Version)
 {

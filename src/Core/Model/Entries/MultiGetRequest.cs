@@ -21,18 +21,21 @@ public sealed record MultiGetRequest([property: Id(0)] string[] Keys, [property:
     private const int MaxOverheadBytes = Entry.OverheadBytes + (sizeof(char) * KeyRules.MaxBytes) + 256;
 
     /// <summary>
-    /// Converts a limit for the total size of the values into a limit for the total size of the whole entries. It adds
-    /// the largest possible overhead for each key.
+    /// Converts a limit for the total size of the values into a limit for the total size of the whole entries. The
+    /// conversion adds the largest possible overhead for each key.
     /// </summary>
     internal long EntryBytesFor(long valueBytes) => valueBytes + ((long)Keys.Length * MaxOverheadBytes);
 }
 
 /// <summary>The result of a <see cref="MultiGetRequest"/>.</summary>
 /// <param name="Read">
-/// The outcome of the request as a whole. Its entry is always null. <see cref="ReadOutcome.Found"/> means that each key
-/// was found or does not exist. The age is that of the oldest data.
+/// The outcome of the request as a whole. <see cref="ReadResult.Entry"/> is always null here.
+/// <see cref="ReadOutcome.Found"/> means that there is an answer for each key, even if some keys do not exist. The age
+/// is that of the oldest data.
 /// </param>
-/// <param name="Entries">The entries of the first keys, in order; <see langword="null"/> for missing keys.</param>
+/// <param name="Entries">
+/// The entries of the first keys, in order; <see langword="null"/> for a key that does not exist.
+/// </param>
 /// <param name="Next">The index of the first key that did not fit into the result, if any.</param>
 public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entries, int? Next)
 {
@@ -64,7 +67,9 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
 
     /// <summary>Creates the result of a strong read.</summary>
     /// <param name="reply">The first response of the primary, if there was one.</param>
-    /// <param name="entries">The entries of all its responses; <see langword="null"/> if a response is missing.</param>
+    /// <param name="entries">
+    /// The entries of all responses of the primary; <see langword="null"/> if a response is missing.
+    /// </param>
     /// <param name="name">The name of the process that answers the caller.</param>
     /// <param name="keyCount">The number of requested keys.</param>
     /// <param name="elapsed">The time since the request was sent.</param>
@@ -97,8 +102,8 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
     }
 
     /// <summary>
-    /// Creates the result from reads of single keys. It fails if one of them failed. <paramref name="name"/> is the
-    /// name of the process that answers the caller.
+    /// Creates the result from reads of single keys. The result is a failure if one of these reads failed.
+    /// <paramref name="name"/> is the name of the process that answers the caller.
     /// </summary>
     internal static MultiGetResult Of(IReadOnlyList<ReadResult> results, string name, int keyCount)
     {
@@ -114,7 +119,7 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
 
         if (included.Length == 0)
         {
-            // No data was read, so the age is unknown, which TimeSpan.MaxValue stands for.
+            // No data was read. TimeSpan.MaxValue stands for an unknown age.
             var empty = new ReadResult(ReadOutcome.Found, Entry: null, name, Age: TimeSpan.MaxValue);
             return new MultiGetResult(empty, Entries: [], Next: null);
         }

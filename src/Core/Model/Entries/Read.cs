@@ -13,10 +13,10 @@ public enum ReadScope
 /// <summary>The consistency of a read. By default, data is at most <c>Copies:MaxStaleness</c> old.</summary>
 /// <param name="Scope">The entries to include.</param>
 /// <param name="IsStrong">Linearizable: the primary verifies that it is still the primary.</param>
-/// <param name="MaxAge">The maximum age of the data, if it is less than the staleness bound.</param>
+/// <param name="MaxAge">The maximum age of the data. It is ignored if it exceeds the staleness bound.</param>
 /// <param name="MaxStale">
-/// The age to accept beyond <paramref name="MaxAge"/> or the staleness bound; <see cref="TimeSpan.MaxValue"/> for any
-/// age.
+/// The additional age to accept, on top of <paramref name="MaxAge"/> or the staleness bound;
+/// <see cref="TimeSpan.MaxValue"/> for any age.
 /// </param>
 /// <param name="OnlyIfCached">Do not call other nodes; return <see cref="ReadOutcome.NotCached"/> instead.</param>
 /// <param name="NoStore">Do not keep fetched entries as copies.</param>
@@ -55,8 +55,8 @@ public enum ReadOutcome
     Found = 0,
 
     /// <summary>
-    /// The primary reports that the key does not exist. If the request asked for what one node holds, it means only
-    /// that this node does not hold the key.
+    /// The primary reports that the key does not exist. If the request asked for what one node holds, this outcome
+    /// means only that the asked node does not hold the key.
     /// </summary>
     NotFound = 1,
 
@@ -69,7 +69,7 @@ public enum ReadOutcome
     /// <summary>The read allowed no calls, and there is no sufficiently fresh local data.</summary>
     NotCached = 4,
 
-    /// <summary>The read was rejected because too many are waiting.</summary>
+    /// <summary>The read was rejected because too many reads are waiting.</summary>
     Busy = 5,
 }
 
@@ -98,7 +98,8 @@ public enum Forwarding
 /// <param name="Forwarding">The reason for which the read was forwarded, if it was.</param>
 /// <param name="IsStored">True if the fetched entry was kept as a copy.</param>
 /// <param name="Origin">
-/// The history and the position at which the entry was read. Always set if <see cref="ReadOptions.IncludesOrigin"/> is.
+/// The history and the position at which the entry was read. Always set if the read asked for it with
+/// <see cref="ReadOptions.IncludesOrigin"/>.
 /// </param>
 /// <param name="RemainingTimeToLive">A lower bound of the entry's remaining time to live, if it expires.</param>
 [GenerateSerializer, Immutable, Alias("diststore.readresult")]

@@ -1,20 +1,20 @@
 namespace Diststore.Core.Model.Entries;
 
 /// <summary>
-/// Keeps the committed position from the primary's last reply. The process uses it as the
+/// Keeps the committed position from the primary's last reply. The process uses that position as the
 /// <see cref="IdempotencyToken.Position"/> of its next requests. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Any position from before a request is safe. But if the position is old, idempotency records after it may expire
-/// while the request is still repeated. The primary then refuses the repetition as outdated, and the outcome of a lost
-/// attempt stays unknown. So an old position is dropped. That costs one more round trip: the primary refuses a request
-/// without a position, and its reply has a new one.
+/// Any position from before a request is safe. But if the position is old, idempotency records after that position may
+/// expire while the request is still repeated. The primary then refuses the repetition as outdated, and the outcome of
+/// a lost attempt stays unknown. So an old position is dropped. Dropping it costs the next request one more round trip:
+/// the primary refuses a request without a position, and sends a new position with the refusal.
 /// </remarks>
 public sealed class RecentPosition(TimeProvider time)
 {
-    // The primary keeps a short-lived idempotency record somewhat longer than its request may be repeated
-    // (NodeSettings.ShortIdempotencyRetention). This age must be less than that extra time. Otherwise the position
-    // could become outdated during the request.
+    // The primary keeps a short-lived idempotency record for NodeSettings.ShortIdempotencyRetention. That is longer
+    // than a request may be repeated (IdempotencyToken.MaxShortLifetime). MaxAge must be less than the difference of
+    // the two. Otherwise a request could be refused as outdated while it may still be repeated.
     private static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(10);
 
     private volatile Received? _last;
@@ -34,7 +34,7 @@ public sealed class RecentPosition(TimeProvider time)
         }
     }
 
-    /// <summary>Keeps the position of a result, if it has one.</summary>
+    /// <summary>Keeps the committed position of a write's result, if the result has one.</summary>
     public void Update(in WriteResult result)
     {
         if (result.Committed is { } position)

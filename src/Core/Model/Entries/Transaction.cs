@@ -7,12 +7,14 @@ namespace Diststore.Core.Model.Entries;
 /// <param name="Operations">The writes, at most one for each key.</param>
 /// <param name="Conditions">Conditions in addition to those of the operations.</param>
 /// <param name="IsSingleKey">
-/// True if this is a write of one key. Deleting a missing key then gives <see cref="WriteOutcome.NotFound"/>.
+/// True if this is a write of one key. Deleting a key that does not exist then gives
+/// <see cref="WriteOutcome.NotFound"/>.
 /// </param>
-/// <param name="IdempotencyToken">Identifies the request, so that it is done only once if it is sent again.</param>
+/// <param name="IdempotencyToken">Identifies the request, so that a repeated request is done only once.</param>
 /// <param name="MaxBytes">
-/// The limit for the total size of the values that the operations leave in their keys, and of the values in conditions,
-/// in bytes. A value that an operation keeps counts too. In a run, it limits each single value instead.
+/// The limit in bytes for the total size of two kinds of values: those that the written keys have after the
+/// transaction, and those in conditions. So the existing value of a touched key counts too. In a run of commands, the
+/// limit applies to each single value instead.
 /// </param>
 /// <param name="Commands">A run of commands instead of operations, see <see cref="OfRun"/>.</param>
 /// <param name="IsRepeat">
@@ -36,9 +38,10 @@ public sealed record Transaction(
     /// <summary>The maximum number of conditions.</summary>
     public const int MaxConditions = 64;
 
-    // Each run carries this impossible condition: the key "-" must both exist and not exist. A node that evaluates
-    // commands ignores it. A node that cannot do so checks it, and refuses the run. Otherwise it would acknowledge the
-    // run as an empty transaction.
+    // OfRun gives each run this impossible condition: the key "-" must both exist and not exist. A primary that
+    // evaluates commands ignores the condition (BatchBuilder). A primary that knows nothing of commands checks the
+    // condition, and so refuses the run. Without the condition, such a primary would acknowledge the run as an empty
+    // transaction.
     private static readonly KeyCondition[] ImpossibleCondition =
     [
         new(Key: "-", new Condition(Condition.Exists.IfMatch, Condition.Absent.IfNoneMatch)),
@@ -51,7 +54,8 @@ public sealed record Transaction(
         + (Commands?.Sum(static command => command.SizeBytes) ?? 0);
 
     /// <summary>
-    /// The number of keys that the primary must read to evaluate it, including the row of its idempotency record.
+    /// The number of keys that the primary must read to evaluate this transaction, including the key of the idempotency
+    /// record.
     /// </summary>
     public int KeyCount =>
         Operations.Length
@@ -84,7 +88,7 @@ public sealed record Transaction(
         Entry.OverheadBytes + (sizeof(char) * condition.Key.Length) + (condition.Value?.Length ?? 0);
 }
 
-/// <summary>A condition for a key that a transaction does not have to write.</summary>
+/// <summary>A condition of a transaction. Its key need not be one that the transaction writes.</summary>
 /// <param name="Key">The key.</param>
 /// <param name="Condition">The condition for the version. Ignored if there is a <paramref name="Value"/>.</param>
 /// <param name="Value">The value that the key must have, or null.</param>
@@ -100,15 +104,19 @@ public sealed record KeyCondition(
 }
 
 /// <summary>Identifies a request with an <c>Idempotency-Key</c>.</summary>
-/// <param name="Key">The row key of its idempotency record, see <see cref="InternalKeys"/>.</param>
+/// <param name="Key">
+/// The row key of the request's idempotency record, see <see cref="InternalKeys.IdempotencyRecord"/>.
+/// </param>
 /// <param name="Fingerprint">
 /// The SHA-256 of the request, to detect a client that uses one idempotency key for two different requests.
 /// </param>
-/// <param name="Lifetime">How long the client may repeat the request, if it said so.</param>
+/// <param name="Lifetime">
+/// How long the client may repeat the request; null if the client did not state a lifetime.
+/// </param>
 /// <param name="Position">
 /// A committed position from before the first attempt. So if the request has an idempotency record, that record has a
-/// higher sequence. Only the process that created this token sets the position. Without a position, the request is
-/// always <see cref="WriteOutcome.Outdated"/>.
+/// higher sequence. Only the process that created this idempotency token sets the position. Without a position, the
+/// request is always <see cref="WriteOutcome.Outdated"/>.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.idempotencytoken")]
 public sealed record IdempotencyToken(

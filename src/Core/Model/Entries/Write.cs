@@ -9,7 +9,9 @@ public enum WriteKind
     /// <summary>Changes only the expiry. The key must exist.</summary>
     Touch = 1,
 
-    /// <summary>Adds to a number. A missing key counts as 0. An existing key keeps its media type and expiry.</summary>
+    /// <summary>
+    /// Adds to a number. A key that does not exist counts as 0. An existing key keeps its media type and expiry.
+    /// </summary>
     Add = 2,
 }
 
@@ -22,7 +24,7 @@ public enum WriteKind
 /// <param name="ExpiresAt">When the entry expires, by the primary's clock; instead of a time to live.</param>
 /// <param name="Kind">The kind of the write.</param>
 /// <param name="Increment">
-/// The number that a <see cref="WriteKind.Add"/> adds. Such a write sets its expiry only if it creates the key.
+/// The number that a <see cref="WriteKind.Add"/> adds. Such a write sets the key's expiry only if it creates the key.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.write")]
 public sealed record Write(
@@ -64,7 +66,8 @@ public sealed record VersionMatch([property: Id(0)] bool Any, [property: Id(1)] 
     public const int MaxVersions = 32;
 
     /// <summary>
-    /// Returns whether a key's version matches. A missing key (<see langword="null"/>) never matches.
+    /// Returns whether a key's version matches. <see langword="null"/> stands for a key that does not exist, and never
+    /// matches.
     /// </summary>
     public bool Matches(LogPosition? version)
     {
@@ -93,7 +96,10 @@ public sealed record Condition([property: Id(0)] VersionMatch? IfMatch, [propert
     public static Condition Is(LogPosition version) =>
         new(IfMatch: new VersionMatch(Any: false, [version]), IfNoneMatch: null);
 
-    /// <summary>Returns whether a version satisfies the condition; <see langword="null"/> for a missing key.</summary>
+    /// <summary>
+    /// Returns whether a key's version satisfies the condition. Pass <see langword="null"/> for a key that does not
+    /// exist.
+    /// </summary>
     public bool Holds(LogPosition? version)
     {
         if (IfMatch is not null && !IfMatch.Matches(version))

@@ -7,7 +7,9 @@ namespace Diststore.Core.Model.Health;
 /// all use this decision.
 /// </summary>
 /// <param name="Refusal">The reason why no write can be acknowledged, for programs.</param>
-/// <param name="Reason">The reason as a sentence without a full stop; <see langword="null"/> if there is none.</param>
+/// <param name="Reason">
+/// The same reason as a sentence without a full stop; <see langword="null"/> if writes can be acknowledged.
+/// </param>
 /// <param name="Registry">The state of the registry.</param>
 /// <param name="InSync">The names of the masters in sync that reply, the primary first.</param>
 /// <param name="NoFailoverReason">The reason why no master could replace the primary now, if any.</param>
@@ -35,7 +37,7 @@ public sealed record Availability(
 
     /// <summary>
     /// The reason why the masters gave no answer in time, for the error of a request. Some refusals, such as a full
-    /// store, cannot explain a timeout, because the primary reports them at once.
+    /// store, cannot explain a timeout, because the primary reports such a refusal at once.
     /// </summary>
     internal string NoAnswerReason
     {
@@ -55,7 +57,7 @@ public sealed record Availability(
     internal bool IsStoreFull =>
         Refusal is WriteRefusal.QuotaReached or WriteRefusal.RedisQuotaReached or WriteRefusal.IdempotencyFull;
 
-    /// <summary>True if writes may need a forced election before they are acknowledged again.</summary>
+    /// <summary>True if writes may need a forced election before they can be acknowledged again.</summary>
     internal bool MayNeedForcedElection =>
         Refusal
             is WriteRefusal.HistoryContested
@@ -183,7 +185,8 @@ public sealed record Availability(
         };
     }
 
-    // If the primary's machine fails, its voter fails too. So a failover needs a majority without that voter.
+    // If the primary's machine fails, the voter on that machine fails too. So a failover needs a majority without that
+    // voter.
     private static string? FindNoMajorityReason(ClusterObservation observation)
     {
         int remainingVoters = observation.Voters.Count(voter =>
@@ -196,8 +199,8 @@ public sealed record Availability(
 
         string? primary = observation.View?.Primary.Name;
         string[] silentVoters = observation.SilentVoters;
-        // If all voters answer and the others are still no majority, the primary's voter is the only one, or one of
-        // two.
+        // All voters answer, and yet there is no majority without the primary's voter. So the cluster has only one or
+        // two voters.
         if (silentVoters.Length == 0)
         {
             return $"the only voter runs on the machine of {primary}";

@@ -15,7 +15,9 @@ public enum RegistryState
     Silent = 2,
 }
 
-/// <summary>The problems that a primary reports. Each prevents it from acknowledging some or all writes.</summary>
+/// <summary>
+/// The problems that a primary reports. Each problem prevents the primary from acknowledging some or all writes.
+/// </summary>
 [Flags]
 public enum PrimaryProblems
 {
@@ -23,12 +25,14 @@ public enum PrimaryProblems
     None = 0,
 
     /// <summary>
-    /// The role is changing: a new primary still applies its log, or the primary hands over its role or knows a newer
-    /// view.
+    /// The role is changing: a new primary is still applying its log, the primary is handing over its role, or the
+    /// primary knows a newer view.
     /// </summary>
     Changing = 1,
 
-    /// <summary>Its store accepts no writes. As the last master in sync it still serves reads.</summary>
+    /// <summary>
+    /// The primary's store accepts no writes. As the last master in sync, the primary still serves reads.
+    /// </summary>
     DiskFailed = 2,
 
     /// <summary>The secondary does not answer. Writes wait until the registry has removed it.</summary>
@@ -40,13 +44,13 @@ public enum PrimaryProblems
     /// <summary>An ordered write has waited too long to be applied.</summary>
     Stalled = 16,
 
-    /// <summary>Its store has reached <c>Data:MaxBytes</c>.</summary>
+    /// <summary>The primary's store has reached <c>Data:MaxBytes</c>.</summary>
     QuotaReached = 32,
 
-    /// <summary>Its store has reached the limit of idempotency records.</summary>
+    /// <summary>The primary's store has reached the limit of idempotency records.</summary>
     IdempotencyFull = 64,
 
-    /// <summary>Its store has reached 90 % of <c>Data:MaxBytes</c>, the limit for Redis commands.</summary>
+    /// <summary>The primary's store has reached 90 % of <c>Data:MaxBytes</c>, the limit for Redis commands.</summary>
     RedisQuotaReached = 128,
 }
 
@@ -87,7 +91,8 @@ public sealed record ClusterObservation
     public string? MissingMaster { get; init; }
 
     /// <summary>
-    /// The store that was refused as the primary because acknowledged writes are missing in it, if any.
+    /// The store whose node may not become the primary, because the store lacks acknowledged writes;
+    /// <see langword="null"/> if there is none.
     /// </summary>
     public OlderStore? OlderStore { get; init; }
 
@@ -103,10 +108,14 @@ public sealed record ClusterObservation
     /// </summary>
     public IReadOnlyCollection<VoterStatus> Voters { get; init; } = [];
 
-    /// <summary>The address of the voter on the primary's node, if it has one.</summary>
+    /// <summary>
+    /// The address of the primary's node as a voter; <see langword="null"/> if that node is not a voter.
+    /// </summary>
     public string? PrimaryVoter { get; init; }
 
-    /// <summary>The voters that do not answer, by name if it is known.</summary>
+    /// <summary>
+    /// The names of the voters that do not answer. A voter whose name is unknown is listed by its address.
+    /// </summary>
     internal string[] SilentVoters =>
         [.. Voters.Where(static voter => !voter.Answers).Select(static voter => voter.ToString())];
 

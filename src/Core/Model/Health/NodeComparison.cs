@@ -11,13 +11,13 @@ internal static class NodeComparison
 
     /// <summary>
     /// The largest difference of clocks that is accepted. The nodes read their clocks at different moments of a round
-    /// of pings, so it must exceed the time that a round can take.
+    /// of pings, so this limit must exceed the time that a round can take.
     /// </summary>
     private static readonly TimeSpan MaxClockOffset = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// Returns the warnings that the nodes report themselves, and those that the comparison finds. Each begins with the
-    /// name of its node.
+    /// Returns the warnings that the nodes report themselves, and those that the comparison finds. Each warning begins
+    /// with the name of its node.
     /// </summary>
     public static IEnumerable<string> WarningsOf(IReadOnlyCollection<PingReply> all)
     {
@@ -49,8 +49,8 @@ internal static class NodeComparison
     }
 
     // Returns the node with the median clock. With an even number of nodes, it takes the earlier of the two middle
-    // clocks. So the clock that is ahead counts as the wrong one: a primary with such a clock would delete keys before
-    // they expire.
+    // clocks. So of two clocks that differ, the one that is ahead counts as wrong. A clock that is ahead is the more
+    // harmful one, because a primary with such a clock would delete keys before they expire.
     private static PingReply? FindMedianClock(IReadOnlyCollection<PingReply> all) =>
         all.OrderBy(static node => node.Clock).ElementAtOrDefault((all.Count - 1) / 2);
 
@@ -65,7 +65,7 @@ internal static class NodeComparison
                 + "so keys expire at the wrong time if the primary changes; synchronize the clocks";
         }
 
-        // A sync replaces the node's own data, so its LiveBytes count as room for the primary's data.
+        // A sync replaces the node's own data, so node.LiveBytes counts as room for the primary's data.
         bool mayBecomeMaster = node.IsEligible && node.Role == NodeRole.Copies;
         if (node.FreeBytes < MinFreeBytes)
         {

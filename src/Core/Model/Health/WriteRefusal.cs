@@ -17,7 +17,9 @@ public enum WriteRefusal
     /// <summary>No master in sync answers.</summary>
     MastersMissing = 3,
 
-    /// <summary>The registry has lost the view. It restores it once all masters that were in sync reply.</summary>
+    /// <summary>
+    /// The registry has lost the view. The view is restored once all masters that were in sync reply.
+    /// </summary>
     ViewLost = 4,
 
     /// <summary>The primary does not answer, and the secondary has not taken over yet.</summary>
@@ -43,7 +45,7 @@ public enum WriteRefusal
     /// </summary>
     IdempotencyFull = 11,
 
-    /// <summary>The primary is taking over or handing over its role. Writes wait until it has finished.</summary>
+    /// <summary>The primary is taking over or handing over its role. Writes wait until the role has changed.</summary>
     PrimaryChanging = 12,
 
     /// <summary>The gateway reaches no node of the cluster.</summary>
@@ -53,8 +55,8 @@ public enum WriteRefusal
     ClustersDiffer = 14,
 
     /// <summary>
-    /// Only one in-sync master has restarted, and it has lost acknowledged writes. The other master has to return,
-    /// or an operator has to decide.
+    /// Only one of the in-sync masters is back after a restart, and its store has lost acknowledged writes. The other
+    /// master has to return, or an operator has to decide.
     /// </summary>
     StoreIsOlder = 15,
 
@@ -158,7 +160,10 @@ internal static class RefusalText
         return needed == silent.Length ? string.Join(" and ", silent) : $"{needed} of them";
     }
 
-    /// <summary>Returns a text that explains why the registry has created no new view, by its state.</summary>
+    /// <summary>
+    /// Returns a text that explains why the registry has created no new view. The text depends on
+    /// <see cref="ClusterObservation.Registry"/>.
+    /// </summary>
     public static string OfRegistry(ClusterObservation observation)
     {
         if (observation.Registry == RegistryState.ReadOnly)

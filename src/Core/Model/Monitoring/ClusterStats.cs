@@ -24,7 +24,7 @@ public sealed record MemberStats(
 );
 
 /// <summary>The estimated progress of a learner's sync.</summary>
-/// <param name="Done">The fraction that it has received, 0 to 1.</param>
+/// <param name="Done">The fraction of the data that the learner has received, 0 to 1.</param>
 /// <param name="SecondsLeft">The remaining time in seconds; <see langword="null"/> while it is unknown.</param>
 [GenerateSerializer, Immutable, Alias("diststore.syncestimate")]
 public sealed record SyncEstimate([property: Id(0)] double Done, [property: Id(1)] double? SecondsLeft);
@@ -32,14 +32,14 @@ public sealed record SyncEstimate([property: Id(0)] double Done, [property: Id(1
 /// <summary>The amount of data that a learner has received.</summary>
 /// <param name="IsFullSync">True if it receives all entries, not only changes.</param>
 /// <param name="Entries">The number of entries received since the node became a learner.</param>
-/// <param name="Through">The sequence through which it has all changes, if it receives only changes.</param>
+/// <param name="Through">The sequence through which the learner has all changes. Not used in a full sync.</param>
 /// <param name="Elapsed">The time since the node became a learner.</param>
 /// <param name="IsComplete">True if it has caught up with the primary at least once.</param>
 internal sealed record SyncProgress(bool IsFullSync, long Entries, long Through, TimeSpan Elapsed, bool IsComplete)
 {
     /// <summary>Estimates the rest of the sync from the state of the primary.</summary>
     /// <param name="primaryKeys">The number of the primary's keys.</param>
-    /// <param name="primarySequence">The sequence of its last applied write.</param>
+    /// <param name="primarySequence">The sequence of the primary's last applied write.</param>
     public SyncEstimate Estimate(long primaryKeys, long primarySequence)
     {
         long remaining = IsFullSync ? primaryKeys - Entries : primarySequence - Through;
@@ -62,7 +62,7 @@ internal sealed record SyncProgress(bool IsFullSync, long Entries, long Through,
 /// <summary>The keys that clients read most.</summary>
 /// <param name="Node">The node that collected them; empty if none answered.</param>
 /// <param name="ReadsPerSecond">The reads of all keys, including those that are not listed.</param>
-/// <param name="Keys">The keys with the most reads, in that order; at most <see cref="MaxKeys"/>.</param>
+/// <param name="Keys">The keys with the most reads, the most read first; at most <see cref="MaxKeys"/>.</param>
 /// <param name="Ranks">How many nodes hold a key, by the rank of the key.</param>
 [GenerateSerializer, Immutable, Alias("diststore.hotkeys")]
 public sealed record HotKeys(
@@ -95,7 +95,7 @@ public sealed record HotKey(
 /// </summary>
 /// <param name="From">The first rank.</param>
 /// <param name="To">The last rank.</param>
-/// <param name="Nodes">The average number of nodes.</param>
+/// <param name="Nodes">The average number of nodes that hold a key of these ranks.</param>
 [GenerateSerializer, Immutable, Alias("diststore.rankholders")]
 public readonly record struct RankHolders(
     [property: Id(0)] long From,

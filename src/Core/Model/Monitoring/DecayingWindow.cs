@@ -3,7 +3,8 @@ namespace Diststore.Core.Model.Monitoring;
 /// <summary>
 /// A time window in which older counts weigh less (exponential decay). The average age of a count is the same as in a
 /// plain window of that length. Counts need no timestamps: after each <see cref="Advance"/>, the caller multiplies its
-/// counts by the two factors of this class. Not thread-safe.
+/// earlier counts by <see cref="OldCountsFactor"/>, and the counts of that step by <see cref="NewCountsFactor"/>. Not
+/// thread-safe.
 /// </summary>
 public sealed class DecayingWindow(TimeSpan length)
 {
@@ -11,8 +12,8 @@ public sealed class DecayingWindow(TimeSpan length)
     private double _weightedSeconds; // all past time, decayed like the counts
 
     /// <summary>
-    /// The time by which a sum of counts is divided to get a rate. It is at least one second. Otherwise a process that
-    /// has just started would report huge rates.
+    /// The divisor, in seconds, that turns a sum of counts into a rate. It is at least 1. Otherwise a process that has
+    /// just started would report huge rates.
     /// </summary>
     public double Seconds => Math.Max(1, _weightedSeconds);
 

@@ -11,14 +11,17 @@ public sealed record EventDraft(string Kind, EventLevel Level, string Text, stri
     public const int MaxLength = 500;
 
     /// <summary>
-    /// The id that all nodes use if several of them can record the same event, so that it is listed once.
+    /// The event's id, if several nodes can record the same event. All of these nodes use this id, so the event is
+    /// listed once.
     /// </summary>
     public string? SharedId { get; init; }
 
-    /// <summary>True if every node records the event itself, so that no node has to send it.</summary>
+    /// <summary>
+    /// True if every node records the event itself, so that no node has to send the event to the others.
+    /// </summary>
     public bool IsSeenByAll { get; init; }
 
-    /// <summary>The node that the event names; <see langword="null"/> for the one that records it.</summary>
+    /// <summary>The node that the event is about; <see langword="null"/> for the recording node.</summary>
     public string? Node { get; init; }
 
     /// <summary>Returns the finished event. <paramref name="recorder"/> is the name of the recording node.</summary>
@@ -26,7 +29,7 @@ public sealed record EventDraft(string Kind, EventLevel Level, string Text, stri
         new(id, time, Node ?? recorder, Kind, Level, Truncate(Text), Detail is null ? null : Truncate(Detail));
 
     /// <summary>Checks events from another node.</summary>
-    /// <exception cref="ArgumentException">There are too many, or a text is too long.</exception>
+    /// <exception cref="ArgumentException">There are too many events, or a text is too long.</exception>
     public static void Validate(ClusterEvent[] events)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(events.Length, IClusterEvents.MaxEvents);

@@ -7,8 +7,8 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Model.Monitoring;
 
 /// <summary>
-/// Records the events of a node, with their texts for operators. If several nodes observe the same fact, only one of
-/// them records it, or all of them use the same id. Thread-safe.
+/// Records the events of a node, with their texts for operators. If several nodes observe the same fact, either only
+/// one node records an event, or all of them use the same event id. Thread-safe.
 /// </summary>
 /// <param name="node">The node's name.</param>
 /// <param name="record">Stores an event. It must not block.</param>
@@ -34,7 +34,9 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     /// <summary>A recorder that drops all events.</summary>
     public static EventRecorder None { get; } = new("", static _ => { });
 
-    /// <summary>Records that a node joined the cluster. <paramref name="silo"/> identifies its incarnation.</summary>
+    /// <summary>
+    /// Records that a node joined the cluster. <paramref name="silo"/> identifies the node's incarnation.
+    /// </summary>
     public void Joined(string member, string silo) =>
         RecordSeenByAll($"joined-{silo}", member, new("joined", EventLevel.Good, $"{member} joined the cluster"));
 
@@ -78,7 +80,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     public void ConnectionRefused(IPAddress address, string reason) =>
         Warning(RefusedKind, $"{node} refused a connection from {address}", $"it {reason}");
 
-    /// <summary>Records a call that its caller may not make.</summary>
+    /// <summary>Records that a gateway made a call that gateways may not make.</summary>
     public void CallRefused(string call) =>
         Warning(RefusedKind, $"{node} refused a call of a gateway", $"gateways may not call {call}");
 
@@ -117,7 +119,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     }
 
     // Records a view that the registry has created. Records nothing for a failover to the secondary. The new primary
-    // records that, because it knows how long writes waited.
+    // records a failover with TookOver, because it knows how long writes waited.
     internal void NewView(MasterView? former, MasterView view, string reason)
     {
         if (former is not null && former.History != view.History)
@@ -251,7 +253,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
 
     private void Bad(string kind, string text, string detail) => record(new(kind, EventLevel.Bad, text, detail));
 
-    // Records an event that every node observes itself. The shared id keeps it from being listed more than once.
+    // Records an event that every node observes itself. All nodes use the same id, so the event is listed once.
     private void RecordSeenByAll(string id, string subject, EventDraft draft) =>
         record(draft with { SharedId = id, IsSeenByAll = true, Node = subject });
 }

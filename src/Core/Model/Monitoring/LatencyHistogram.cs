@@ -31,7 +31,7 @@ public sealed class LatencyHistogram
     }
 
     /// <summary>Returns a percentile in seconds; null if there are no recent latencies.</summary>
-    /// <param name="fraction">The fraction of the latencies that are lower, 0 to 1.</param>
+    /// <param name="fraction">The percentile as a fraction: 0.99 for the 99th percentile.</param>
     public double? Percentile(double fraction)
     {
         double total = _buckets.Sum();

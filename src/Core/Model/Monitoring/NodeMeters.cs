@@ -2,12 +2,12 @@ using System.Diagnostics.Metrics;
 
 namespace Diststore.Core.Model.Monitoring;
 
-/// <summary>Creates the meters of a node's subsystems. Their names begin with <c>Diststore.</c></summary>
+/// <summary>Creates the meters of a node's subsystems. The name of each meter begins with <c>Diststore.</c></summary>
 public static class NodeMeters
 {
     /// <summary>
-    /// The buckets of histograms of latencies, in seconds. The OpenTelemetry conventions begin at 5 ms, but a hit takes
-    /// less than 0.1 ms, and so does an fsync of a good disk.
+    /// The buckets of histograms of latencies, in seconds. The OpenTelemetry conventions begin at 5 ms, but a read from
+    /// the local cache takes less than 0.1 ms, and so does an fsync of a good disk.
     /// </summary>
     public static InstrumentAdvice<double> LatencyBuckets { get; } =
         new()
@@ -35,8 +35,8 @@ public static class NodeMeters
 
     /// <summary>
     /// Creates a meter for one node. The meter has the node's name as a tag. Otherwise nodes in one process would share
-    /// instruments, and the first node to stop would dispose them. Each measurement must carry <see cref="TagOf"/> too,
-    /// because the tags of a meter are not exported.
+    /// instruments, and the first node to stop would dispose the shared instruments. Each measurement must carry
+    /// <see cref="TagOf"/> too, because the tags of a meter are not exported.
     /// </summary>
     public static Meter CreateFor(this IMeterFactory factory, string node, string name)
     {

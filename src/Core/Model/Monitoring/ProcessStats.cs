@@ -1,7 +1,7 @@
 namespace Diststore.Core.Model.Monitoring;
 
 /// <summary>Numbers of requests, or rates of them per second.</summary>
-/// <param name="Reads">Keys that were read, and listings.</param>
+/// <param name="Reads">Reads: each key that is read counts once, and so does each listing.</param>
 /// <param name="Hits">The reads that the process answered without calling another one.</param>
 /// <param name="Writes">Requests that write.</param>
 /// <param name="Errors">Reads and writes that failed with a status of 500 or above.</param>
@@ -37,7 +37,8 @@ public readonly record struct KeyStats([property: Id(0)] string Key, [property: 
 /// <param name="WriteSeconds">The same percentile for writes.</param>
 /// <param name="Connections">Open connections of clients.</param>
 /// <param name="KeyReads">
-/// Reads per second of all keys, listed or not, over the same time as <paramref name="Keys"/>.
+/// Reads per second of all keys, including the keys that are not in <paramref name="Keys"/>. This rate is measured over
+/// the same period as the rates in <paramref name="Keys"/>.
 /// </param>
 /// <param name="Keys">The keys with the most reads, if requested; at most <see cref="MaxKeys"/>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.processactivity")]

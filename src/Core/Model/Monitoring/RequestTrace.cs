@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace Diststore.Core.Model.Monitoring;
 
 /// <summary>
-/// Creates the spans of a request within a node. If the request is not traced, it creates no spans and costs almost
-/// nothing. Thread-safe.
+/// Creates the spans of a request within a node. If the request is not traced, this class creates no spans and costs
+/// almost nothing. Thread-safe.
 /// </summary>
 public static class RequestTrace
 {
@@ -14,8 +14,8 @@ public static class RequestTrace
     private static readonly ActivitySource Source = new(SourceName);
 
     /// <summary>
-    /// The span of the current request; <see langword="null"/> if it is not recorded. A stopped span does not count,
-    /// because a background loop that a request has started can outlive the request.
+    /// The span of the current request; <see langword="null"/> if the request is not traced. A stopped span does not
+    /// count, because a background loop that a request has started can outlive the request.
     /// </summary>
     public static Activity? Current => Activity.Current is { Recorded: true, IsStopped: false } span ? span : null;
 
@@ -35,7 +35,8 @@ public static class RequestTrace
     }
 
     /// <summary>
-    /// Adds a span for a step that has ended. Returns its context, or the parent's if no span was created.
+    /// Adds a span for a step that has ended. Returns the context of the new span, or <paramref name="parent"/> if no
+    /// span was created.
     /// </summary>
     public static ActivityContext Add(
         ActivityContext parent,

@@ -1,14 +1,14 @@
 namespace Diststore.Core.Model.Protocol;
 
 /// <summary>
-/// Timeouts of the calls between nodes. An attribute sets them on each grain method. Orleans' global timeout would also
-/// affect the other grains of the silo.
+/// Timeouts of the calls between nodes. Each grain method sets its timeout with the attribute <c>ResponseTimeout</c>,
+/// because Orleans' global timeout would also affect the other grains of the silo.
 /// </summary>
 public static class CallTimeouts
 {
     /// <summary>
-    /// The time for which a caller waits for a reply, as text, because an attribute cannot take a time span. It is
-    /// longer than all timeouts between masters, and shorter than those of clients.
+    /// The time for which a caller waits for a reply, as text, because an attribute cannot take a time span. The time
+    /// is longer than all timeouts between masters, and shorter than the timeouts of clients.
     /// </summary>
     public const string Limit = "00:00:05";
 }

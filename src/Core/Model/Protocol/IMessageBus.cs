@@ -5,12 +5,13 @@ namespace Diststore.Core.Model.Protocol;
 
 /// <summary>
 /// Carries the pub/sub messages of Redis clients between processes, through the primary. Nodes and gateways implement
-/// it.
+/// this interface.
 /// </summary>
 public interface IMessageBus
 {
     /// <summary>
-    /// Sends a request to the <c>MessageHub</c> of the primary. Repeats it after a failover, if that is safe.
+    /// Sends a request to the <c>MessageHub</c> of the primary. Repeats the request after a failover, if repeating is
+    /// safe.
     /// </summary>
     ValueTask<MessageReply> ExchangeAsync(MessageRequest request);
 }
@@ -48,10 +49,11 @@ public enum MessageRequestKind
 /// <param name="Kind">The kind of the request.</param>
 /// <param name="Id">The id of the publishing process, or of the link.</param>
 /// <param name="Number">
-/// A counter. In a poll, it counts the replies with messages that the link has received, and so confirms the last one.
-/// In a publish request, it counts the publisher's requests that ended with an unknown outcome. Such a request may
-/// still be on its way. The primary refuses a lower count than it has seen, so its messages cannot arrive after newer
-/// ones.
+/// A counter. Its meaning depends on <paramref name="Kind"/>. In a poll, it is the number of replies with messages that
+/// the link has received, and so confirms the last such reply. In a publish request, it is the number of the
+/// publisher's earlier requests that ended with an unknown outcome. Such an earlier request may still be on its way.
+/// The primary refuses a request with a lower number than it has seen from that publisher. So delayed messages cannot
+/// arrive after newer messages.
 /// </param>
 /// <param name="Messages">The messages to publish.</param>
 /// <param name="Receivers">For each message of the last reply, the number of its receivers.</param>
@@ -65,8 +67,8 @@ public sealed record MessageRequest(
 )
 {
     /// <summary>
-    /// True if the request may be sent again after an unknown outcome. A request with messages may not, because they
-    /// could arrive twice.
+    /// True if the request may be sent again after an unknown outcome. A request with messages must not be sent again,
+    /// because the messages could arrive twice.
     /// </summary>
     public bool IsRepeatable => Messages is null || Messages.Length == 0;
 }
@@ -80,13 +82,15 @@ public enum MessageOutcome
     /// <summary>No primary has taken the request. Nothing was done.</summary>
     Unavailable = 1,
 
-    /// <summary>The primary holds too many messages or links, or the request is late. Nothing was done.</summary>
+    /// <summary>
+    /// The primary holds too many messages or links, or a newer request has overtaken this one. Nothing was done.
+    /// </summary>
     Refused = 2,
 
     /// <summary>The answer was lost. The messages may arrive.</summary>
     Unknown = 3,
 
-    /// <summary>The primary does not know the link. Its process may have missed messages.</summary>
+    /// <summary>The primary does not know the link. The calling process may have missed messages.</summary>
     Gap = 4,
 }
 
@@ -94,8 +98,8 @@ public enum MessageOutcome
 /// <param name="Outcome">The outcome.</param>
 /// <param name="Link">The id of the link that a <see cref="MessageRequestKind.Join"/> has opened.</param>
 /// <param name="Messages">
-/// The next messages of a link, if there are any. A reply with messages raises the link's
-/// <see cref="MessageRequest.Number"/> by one.
+/// The next messages of a link, if there are any. After a reply with messages, the polling process adds one to the
+/// <see cref="MessageRequest.Number"/> of its next poll.
 /// </param>
 /// <param name="Receivers">
 /// For each published message, the number of its receivers in all processes that have answered in time.

@@ -10,8 +10,9 @@ namespace Diststore.Core.Model.Protocol;
 public interface INamedNode
 {
     /// <summary>
-    /// Returns further entries of a <see cref="IPeer.ReadSnapshotAsync"/> that did not fit into its reply, from the
-    /// index <paramref name="from"/> on. <paramref name="id"/> is the <see cref="SnapshotReply.ContinuationId"/>.
+    /// Returns entries that did not fit into the reply of <see cref="IPeer.ReadSnapshotAsync"/>.
+    /// <paramref name="from"/> is the index of the first entry to return. <paramref name="id"/> is the
+    /// <see cref="SnapshotReply.ContinuationId"/>.
     /// </summary>
     [Alias("ReadSnapshotRest"), ResponseTimeout(CallTimeouts.Limit)]
     Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from);
@@ -24,7 +25,7 @@ public interface INamedNode
     [Alias("ReadBackup"), ResponseTimeout(CallTimeouts.Limit)]
     Task<BackupPart> ReadBackupAsync(Guid id);
 
-    /// <summary>Ends a backup. Returns false if it had ended before.</summary>
+    /// <summary>Ends a backup. Returns false if the backup had already ended.</summary>
     [Alias("EndBackup"), ResponseTimeout(CallTimeouts.Limit)]
     Task<bool> EndBackupAsync(Guid id);
 

@@ -21,7 +21,7 @@ public interface IPeer : INamedNode
     [Alias("DeletePrefixPage"), ResponseTimeout(CallTimeouts.Limit)]
     Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request);
 
-    /// <summary>Persists a batch of the primary and applies what is committed, on the other master.</summary>
+    /// <summary>On the other master: persists a batch of the primary, and applies the committed batches.</summary>
     [Alias("Replicate"), ResponseTimeout(CallTimeouts.Limit)]
     Task<ReplicateReply> ReplicateAsync(ReplicateRequest request);
 
@@ -53,9 +53,9 @@ public interface IPeer : INamedNode
     Task<LogReply> FindInLogAsync(LogRequest request);
 
     /// <summary>
-    /// Returns the entries with exactly these keys and versions, for the repair of a damaged store: up to
-    /// <c>BatchLimits.MaxRequests</c>, from the node's store, its quarantined stores and its copies. Stops at
-    /// <c>BatchLimits.MaxResponseBytes</c>, but never before the first one.
+    /// Returns the entries with exactly these keys and versions, for the repair of a damaged store. Looks in the node's
+    /// store, its quarantined stores and its copies. Takes at most <c>BatchLimits.MaxRequests</c> keys. The result ends
+    /// at <c>BatchLimits.MaxResponseBytes</c>, but always includes the first key.
     /// </summary>
     [Alias("ReadVersions"), ResponseTimeout(CallTimeouts.Limit)]
     Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted);
@@ -75,7 +75,7 @@ public interface IPeer : INamedNode
     [Alias("ReadPage"), ResponseTimeout(CallTimeouts.Limit)]
     Task<SyncPageReply> ReadPageAsync(SyncPageRequest request);
 
-    /// <summary>Returns the next page of changes to a learner, on the primary.</summary>
+    /// <summary>Returns the next page of changes for a learner's sync, on the primary.</summary>
     [Alias("ReadChanges"), ResponseTimeout(CallTimeouts.Limit)]
     Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request);
 
@@ -87,13 +87,15 @@ public interface IPeer : INamedNode
     [Alias("CheckStream"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterReply> CheckStreamAsync(StreamRequest request);
 
-    /// <summary>Returns the changes since a position and their freshness, on the primary.</summary>
+    /// <summary>
+    /// Returns the keys that have changed since a position, and the age of that list, on the primary.
+    /// </summary>
     [Alias("GetInvalidations"), ResponseTimeout(CallTimeouts.Limit)]
     Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request);
 
     /// <summary>
-    /// Reads up to <c>BatchLimits.MaxRequests</c> keys that this node can serve. Replies beyond
-    /// <c>BatchLimits.MaxResponseBytes</c> are <see langword="null"/>, but never the first one.
+    /// Reads up to <c>BatchLimits.MaxRequests</c> keys that this node can serve. A reply that does not fit into
+    /// <c>BatchLimits.MaxResponseBytes</c> is <see langword="null"/>. The first reply is always included.
     /// </summary>
     [Alias("Fetch"), ResponseTimeout(CallTimeouts.Limit)]
     Task<FetchReply?[]> FetchAsync(FetchRequest[] requests);
@@ -119,7 +121,7 @@ public interface IPeer : INamedNode
     [Alias("ExchangeOnPrimary"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request);
 
-    /// <summary>Returns applied changes after a position, on the primary. Waits for the first one.</summary>
+    /// <summary>Returns applied changes after a position, on the primary. Waits a while for the first change.</summary>
     [Alias("Watch"), ResponseTimeout(CallTimeouts.Limit)]
     Task<WatchReply> WatchAsync(ChangesQuery query);
 }

@@ -3,13 +3,15 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Model.Protocol;
 
 /// <summary>
-/// The registry, which alone creates views. Calls that return a view return the stored one, whether they were granted
-/// or not. The result is <see langword="null"/> if no view is stored and none could be created.
+/// The registry, which alone creates views. A call that returns a view returns the stored view, whether or not the
+/// request was granted. The result is <see langword="null"/> if no view is stored and none could be created.
 /// </summary>
 [Alias("diststore.IRegistry")]
 public interface IRegistry
 {
-    /// <summary>Reads the stored view. Never returns one that was read before this call.</summary>
+    /// <summary>
+    /// Reads the stored view. The result is never cached: it is read from the storage after this call began.
+    /// </summary>
     [Alias("Read"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterView?> ReadAsync();
 
@@ -18,9 +20,9 @@ public interface IRegistry
     Task<StorageReport> CheckStorageAsync();
 
     /// <summary>
-    /// Returns the stored view. If there is none, elects the first masters. <paramref name="writer"/> is the node that
-    /// is about to write a key, or <see langword="null"/> for a read. The election looks at how many keys each node
-    /// holds, and counts that key as one that the writer already holds.
+    /// Returns the stored view. If there is none, elects the first masters. The election prefers nodes that hold more
+    /// keys. <paramref name="writer"/> is the node that is about to write a key, and is ranked as if it held one more
+    /// key. It is <see langword="null"/> if a read caused the election.
     /// </summary>
     [Alias("Elect"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterView?> ElectAsync(string? writer);
@@ -44,19 +46,21 @@ public interface IRegistry
     Task<MasterView?> HandOverAsync(long epoch, MasterId primary, long sequence);
 
     /// <summary>
-    /// Removes a master that is not the primary, at its own request. If it is shutting down (<paramref name="stops"/>)
-    /// and was in sync, it may get a restart reservation.
+    /// Removes a master that is not the primary, at its own request. If that master is shutting down
+    /// (<paramref name="stops"/>) and was in sync, it may get a restart reservation.
     /// </summary>
     [Alias("Leave"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops);
 
-    /// <summary>Reports that a node could not reach the primary of that epoch. The registry checks it.</summary>
+    /// <summary>
+    /// Reports that a node could not reach the primary of that epoch. The registry then pings the masters itself.
+    /// </summary>
     [Alias("Report"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterView?> ReportAsync(long epoch);
 
     /// <summary>
-    /// Makes the named node the primary of a new history, which begins with its data. For operators. Refused if a
-    /// master that was in sync answers, or if <paramref name="acceptsDataLoss"/> is false.
+    /// Makes the named node the primary of a new history, which begins with that node's data. For operators. Refused if
+    /// a master that was in sync answers, or if <paramref name="acceptsDataLoss"/> is false.
     /// </summary>
     [Alias("ForceElection"), ResponseTimeout(CallTimeouts.Limit)]
     Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss);
@@ -76,7 +80,8 @@ public interface IRegistry
 /// The name of the master that must reply before the registry restores a lost view, if any.
 /// </param>
 /// <param name="OlderStore">
-/// The store that was refused as the primary because acknowledged writes are missing in it, if any.
+/// The store whose node may not become the primary, because the store lacks acknowledged writes; <see langword="null"/>
+/// if there is none.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.storagereport")]
 public sealed record StorageReport(
@@ -104,7 +109,8 @@ public sealed record OperatorReply(
 public sealed record StoredView(MasterView? View, object? Tag, CommittedLog? Committed = null);
 
 /// <summary>
-/// Stores the registry's one view, and the committed position with it. Acknowledged content must be durable.
+/// Stores the registry's one view, and the committed position with it. The content must be durable once
+/// <see cref="TryReplaceAsync"/> has returned true.
 /// </summary>
 public interface IViewStorage
 {

@@ -12,7 +12,7 @@ public interface ITransport
     IRegistry Registry { get; }
 
     /// <summary>
-    /// Returns the node of that name. If no live node has the name, this method or a call of the peer throws
+    /// Returns the node of that name. If no live node has the name, this method or a call on the returned peer throws
     /// <see cref="NodeNotFoundException"/>, and nothing was sent. After any other exception the outcome is unknown.
     /// </summary>
     IPeer Peer(string node);
@@ -24,8 +24,8 @@ public interface ITransport
     IPeer PeerThrough(string relay, string node);
 
     /// <summary>
-    /// Calls <see cref="IPeer.ReplicateAsync"/> of the other master. Each write waits for this call, so it is a method
-    /// of its own: a transport can override it with a faster connection.
+    /// Calls <see cref="IPeer.ReplicateAsync"/> of the other master. Each write waits for this call. So the transport
+    /// has this separate method, which it can override to use a faster connection.
     /// </summary>
     Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request) =>
         Peer(master).ReplicateAsync(request);

@@ -8,19 +8,21 @@ namespace Diststore.Core.Model.Protocol;
 [GenerateSerializer, Immutable, Alias("diststore.changedkey")]
 public readonly record struct ChangedKey([property: Id(0)] string Key, [property: Id(1)] LogPosition Version);
 
-/// <summary>The changes of a node's data after a position. Copies in other processes are dropped accordingly.</summary>
+/// <summary>The changes of a node's data after a position. The receiver drops its copies of the changed keys.</summary>
 /// <param name="History">The history of the data.</param>
 /// <param name="Changes">
 /// The changes after the requested position. They are complete through <paramref name="Through"/>. The page may also
 /// have some later changes, but not necessarily all.
 /// </param>
 /// <param name="Through">
-/// The position through which the changes are complete. It is never before the requested one.
+/// The position through which the changes are complete. It is never before the requested position.
 /// </param>
 /// <param name="IsComplete">
-/// True if the page reaches the node's latest change. <paramref name="Age"/> is valid only in that case.
+/// True if the page reaches the node's latest change. If false, <paramref name="Age"/> must be ignored.
 /// </param>
-/// <param name="RequiresReset">The position is too old or of another history. Drop all copies first.</param>
+/// <param name="RequiresReset">
+/// True if the requested position is too old or of another history. The receiver must then drop all its copies.
+/// </param>
 /// <param name="Age">The time since the data was last known to be current.</param>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationpage")]
 public sealed record InvalidationPage(
@@ -32,12 +34,14 @@ public sealed record InvalidationPage(
     [property: Id(5)] TimeSpan Age
 );
 
-/// <summary>Polls the primary for changes. All other nodes send it repeatedly.</summary>
+/// <summary>Polls the primary for changes. All other nodes send this request repeatedly.</summary>
 /// <param name="Epoch">The epoch of the sender's view.</param>
 /// <param name="IsMaster">True if the sender is the secondary, which needs only the committed position.</param>
 /// <param name="History">The history of the position.</param>
 /// <param name="Since">The position through which the sender has all changes; <see langword="null"/> at first.</param>
-/// <param name="LocalEntries">The sender's report on local-only entries. Null if it has none to send.</param>
+/// <param name="LocalEntries">
+/// The sender's report on local-only entries. Null if the sender has no report to send.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationrequest")]
 public sealed record InvalidationRequest(
     [property: Id(0)] long Epoch,
@@ -51,10 +55,10 @@ public sealed record InvalidationRequest(
 /// <param name="Node">The node.</param>
 /// <param name="IncarnationId">Its incarnation.</param>
 /// <param name="Number">Numbers the reports of an incarnation, ascending, so that late ones can be ignored.</param>
-/// <param name="HasAny">True if it holds any.</param>
+/// <param name="HasAny">True if the node holds any local-only entries.</param>
 /// <param name="LastTimestamp">
-/// The <see cref="InvalidationReply.Timestamp"/> of the primary's last reply. It tells the primary that this report was
-/// made after that time.
+/// The <see cref="InvalidationReply.Timestamp"/> of the primary's last reply. From this timestamp, the primary knows
+/// that the report was made after that reply.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.localentriesreport")]
 public sealed record LocalEntriesReport(
@@ -65,7 +69,7 @@ public sealed record LocalEntriesReport(
     [property: Id(4)] PrimaryTimestamp LastTimestamp
 );
 
-/// <summary>A time on a primary's monotonic clock, in one view. Only that primary can interpret it.</summary>
+/// <summary>A time on a primary's monotonic clock, in one view. Only that primary can interpret the time.</summary>
 /// <param name="DirectoryId">
 /// The random id of the primary's <c>LocalEntriesDirectory</c>, by which the primary recognizes its own timestamps.
 /// </param>
@@ -90,7 +94,9 @@ public sealed record InvalidationReply(
 /// <param name="History">The history of the position.</param>
 /// <param name="Since">The position through which the gateway has all changes; <see langword="null"/> at first.</param>
 /// <param name="Wait">How long the node may wait for the next change, at most <see cref="MaxWait"/>.</param>
-/// <param name="MaxAge">If its own data is older than this, the node polls the primary before it replies.</param>
+/// <param name="MaxAge">
+/// If the called node's data is older than this, that node polls the primary before it replies.
+/// </param>
 /// <param name="LastInvalidation">
 /// The <see cref="GatewayInvalidationReply.LastInvalidation"/> of the previous reply, so that the node does not send
 /// the keys of the same datagrams again.
@@ -120,10 +126,11 @@ public readonly record struct InvalidationNumber([property: Id(0)] Guid Incarnat
 /// request's <c>LastInvalidation</c>.
 /// </param>
 /// <param name="LastInvalidation">
-/// The number of the last datagram. The gateway sends it back with its next request.
+/// The number of the last invalidation datagram. The gateway sends this number back with its next request.
 /// </param>
 /// <param name="IsBusy">
-/// The node did not wait for a change, because too many polls wait. Pause before the next one.
+/// True if the node did not wait for a change, because too many polls are waiting. The caller should pause before its
+/// next poll.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.gatewayinvalidationreply")]
 public sealed record GatewayInvalidationReply(

@@ -16,12 +16,13 @@ public sealed record WriteRequest([property: Id(0)] long Epoch, [property: Id(1)
 /// <param name="View">The newest view that the node knows.</param>
 /// <param name="Detail">A text for the caller, if the write is not acknowledged.</param>
 /// <param name="Results">
-/// The outcome of each operation; <see langword="null"/> if the caller can derive it from the version.
+/// The result of each operation; <see langword="null"/> if the caller can derive the results from
+/// <paramref name="Version"/>.
 /// </param>
 /// <param name="Failed">The indexes of a transaction's conditions that do not hold.</param>
 /// <param name="IsReplay">True if this is the stored outcome of an earlier request.</param>
 /// <param name="Run">The result of a run of commands.</param>
-/// <param name="Committed">The primary's committed position, if it has evaluated the write.</param>
+/// <param name="Committed">The primary's committed position, if the primary has evaluated the write.</param>
 [GenerateSerializer, Immutable, Alias("diststore.writereply")]
 public sealed record WriteReply(
     [property: Id(0)] WriteOutcome Status,
@@ -35,7 +36,10 @@ public sealed record WriteReply(
     [property: Id(8)] CommittedPosition? Committed = null
 );
 
-/// <summary>Asks the primary of an epoch to delete the next keys with a prefix, after a key if one is given.</summary>
+/// <summary>
+/// Asks the primary of an epoch to delete up to <paramref name="Limit"/> keys that begin with
+/// <paramref name="Prefix"/>. If <paramref name="After"/> is set, only keys after that key are deleted.
+/// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.prefixdeleterequest")]
 public sealed record PrefixDeleteRequest(
     [property: Id(0)] long Epoch,
@@ -67,7 +71,7 @@ public sealed record PrefixDeleteReply(
 /// <param name="Before">The end of the log before this batch.</param>
 /// <param name="Entries">One or more entries, with the batch's epoch and consecutive sequences.</param>
 /// <param name="OrderedAt">
-/// The primary's wall clock when it ordered the batch. The age of tombstones counts from it.
+/// The primary's wall clock when it ordered the batch. The age of the batch's tombstones counts from this time.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.batch")]
 public sealed record Batch(
@@ -101,9 +105,10 @@ public readonly record struct AppliedDigest([property: Id(0)] LogPosition Positi
 /// <param name="To">The incarnation that the message is for.</param>
 /// <param name="Batch">The batch; <see langword="null"/> if only the committed position is new.</param>
 /// <param name="Commit">
-/// The position through which the primary has applied the log. It is committed, so the other master may apply it too.
+/// The position through which the primary has applied the log. That part of the log is committed, so the other master
+/// may apply it too.
 /// </param>
-/// <param name="Digest">The digest of the primary's data at that position.</param>
+/// <param name="Digest">The digest of the primary's data at <paramref name="Commit"/>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.replicaterequest")]
 public sealed record ReplicateRequest(
     [property: Id(0)] MasterView View,
@@ -117,14 +122,16 @@ public sealed record ReplicateRequest(
 /// <param name="Persisted">
 /// The other master has persisted the log through this position; <see langword="null"/> if it refuses.
 /// </param>
-/// <param name="View">The newest view that it knows, if it refuses.</param>
+/// <param name="View">The newest view that the other master knows, if that master refuses.</param>
 [GenerateSerializer, Immutable, Alias("diststore.replicatereply")]
 public sealed record ReplicateReply(
     [property: Id(0)] LogPosition? Persisted,
     [property: Id(1)] MasterView? View = null
 );
 
-/// <summary>Describes the primary's log in a new view. The other master drops entries that are not in it.</summary>
+/// <summary>
+/// Describes the primary's log in a new view. The other master drops entries that the primary's log lacks.
+/// </summary>
 /// <param name="View">The primary's view.</param>
 /// <param name="To">The incarnation that the message is for.</param>
 /// <param name="Epochs">The epoch history of the primary's log.</param>
@@ -176,13 +183,16 @@ public sealed record LearnerReport(
 /// <param name="Applied">The last applied position.</param>
 /// <param name="Keys">The number of keys that it holds.</param>
 /// <param name="HasReplicatedData">True if its store has replicated entries.</param>
-/// <param name="Candidate">The learner that it asks the registry to add to the in-sync set.</param>
+/// <param name="Candidate">
+/// The learner that the node, as the primary, has asked the registry to add to the in-sync set.
+/// </param>
 /// <param name="Role">Its role in the newest view.</param>
 /// <param name="IsLeaving">True if it is stopping.</param>
 /// <param name="Learner">Its progress, if it is a learner.</param>
 /// <param name="History">The history of its data.</param>
 /// <param name="SyncPosition">
-/// The position after which it needs only the changes to catch up; zero if it needs a full sync.
+/// The position through which the node has all data, so that it can catch up with the later changes alone; zero if the
+/// node needs a full sync.
 /// </param>
 /// <param name="CompactedThrough">The sequence up to which tombstones may be missing in its store.</param>
 /// <param name="Problems">Why it cannot acknowledge writes; <see langword="null"/> if it is not the primary.</param>
@@ -194,7 +204,10 @@ public sealed record LearnerReport(
 /// <param name="Warnings">The problems that its operator should act on; <see langword="null"/> for none.</param>
 /// <param name="RequiresToken">True if its HTTP API requires a bearer token.</param>
 /// <param name="Voters">The voters that it sees; <see langword="null"/> if it is not a voter.</param>
-/// <param name="Committed">The newest position of its view's history that it knows to be applied on a master.</param>
+/// <param name="Committed">
+/// The newest position that some master has applied, as far as the node knows. The position belongs to the history of
+/// <paramref name="View"/>.
+/// </param>
 /// <param name="QuarantinedStores">Its quarantined stores; <see langword="null"/> for none.</param>
 /// <param name="VerifiedThrough">
 /// The applied position at which its last scrub found its store intact; zero for none.
@@ -265,9 +278,9 @@ public sealed record PingReply(
 }
 
 /// <summary>
-/// Starts a learner's sync. <paramref name="SyncedThrough"/> is the position through which it has all data.
-/// <paramref name="Attempt"/> counts the syncs that the learner has started. With it, the primary recognizes a late
-/// <see cref="StreamRequest"/> of an earlier sync.
+/// Starts a learner's sync. <paramref name="SyncedThrough"/> is the position through which the learner has all data.
+/// <paramref name="Attempt"/> counts the syncs that the learner has started. By this count, the primary recognizes a
+/// late <see cref="StreamRequest"/> of an earlier sync.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.syncstartrequest")]
 public sealed record SyncStartRequest(
@@ -300,8 +313,8 @@ public sealed record SyncStartReply([property: Id(0)] SyncKind Kind, [property: 
 /// <param name="From">The learner.</param>
 /// <param name="After">The key after which the page begins; <see langword="null"/> for the first page.</param>
 /// <param name="FirstSequence">
-/// The primary's applied sequence when the first page was read. The learner will need the changes after it, so the
-/// primary keeps their tombstones.
+/// The primary's applied sequence when the first page was read. The learner will need the changes after that sequence,
+/// so the primary keeps the tombstones among those changes.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.syncpagerequest")]
 public sealed record SyncPageRequest(
@@ -337,8 +350,8 @@ public sealed record SyncChangesReply(
 );
 
 /// <summary>
-/// Requests all batches after the learner's applied position. <paramref name="Attempt"/> is that of the learner's
-/// <see cref="SyncStartRequest"/>.
+/// Requests all batches after the learner's applied position. <paramref name="Attempt"/> repeats the learner's
+/// <see cref="SyncStartRequest.Attempt"/>.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.streamrequest")]
 public sealed record StreamRequest(
@@ -381,11 +394,13 @@ public enum FetchStatus
 /// <summary>The reply to a <see cref="FetchRequest"/>.</summary>
 /// <param name="Status">The outcome.</param>
 /// <param name="Entry">The entry.</param>
-/// <param name="View">The newest view that the node knows, if it cannot tell.</param>
+/// <param name="View">The newest view that the node knows, if the status is <see cref="FetchStatus.Unknown"/>.</param>
 /// <param name="RemainingTimeToLive">The remaining time to live of an entry that expires.</param>
 /// <param name="CompleteThrough">The reply includes all changes through this position.</param>
 /// <param name="Age">The time since the reply was last known to be current.</param>
-/// <param name="LocalHolders">The nodes that may hold local-only entries; <see langword="null"/> for any node.</param>
+/// <param name="LocalHolders">
+/// The nodes that may hold local-only entries; <see langword="null"/> if any node may hold some.
+/// </param>
 /// <param name="History">The history of the entry.</param>
 [GenerateSerializer, Immutable, Alias("diststore.fetchreply")]
 public sealed record FetchReply(
@@ -406,7 +421,9 @@ public sealed record LocalReply([property: Id(0)] Entry? Entry);
 
 /// <summary>The reply to a <see cref="ChangesQuery"/>.</summary>
 /// <param name="Page">The changes; <see langword="null"/> if the node is not a ready primary.</param>
-/// <param name="IsGone">The watcher cannot continue from its token, see <see cref="ChangesOutcome.Gone"/>.</param>
+/// <param name="IsGone">
+/// The watcher cannot continue from its resume token, see <see cref="ChangesOutcome.Gone"/>.
+/// </param>
 /// <param name="View">The newest view that the node knows.</param>
 /// <param name="IsBusy">The primary already reads changes for too many watchers.</param>
 [GenerateSerializer, Immutable, Alias("diststore.watchreply")]

@@ -16,23 +16,23 @@ public enum SnapshotStatus
     Busy = 2,
 
     /// <summary>
-    /// The primary gave up: each of its attempts found expired entries among the keys, which it has to delete before it
-    /// answers.
+    /// The primary gave up: each attempt found expired entries among the keys. The primary has to delete such entries
+    /// before it answers.
     /// </summary>
     WritesPending = 3,
 }
 
 /// <summary>
-/// Many keys from one state of the primary. It has the first entries, up to about
-/// <c>BatchLimits.MaxResponseBytes</c>. The node holds the others for a while, for
-/// <see cref="INamedNode.ReadSnapshotRestAsync"/>.
+/// Many keys from one state of the primary. This reply has the first entries, up to about
+/// <c>BatchLimits.MaxResponseBytes</c>. The primary holds the remaining entries for a while, and the caller fetches
+/// them with <see cref="INamedNode.ReadSnapshotRestAsync"/>.
 /// </summary>
 /// <param name="Status">The outcome.</param>
 /// <param name="Entries">The first entries; <see langword="null"/> for a key that does not exist.</param>
 /// <param name="Count">The number of entries in the whole result, including those that are not in this reply.</param>
 /// <param name="Node">The node that holds the other entries.</param>
 /// <param name="ContinuationId">The id to fetch the other entries by, if there are any.</param>
-/// <param name="Age">The time since this was last known to be current.</param>
+/// <param name="Age">The time since the entries were last known to be current.</param>
 /// <param name="View">The newest view that the node knows, if it is not the primary.</param>
 [GenerateSerializer, Immutable, Alias("diststore.snapshotreply")]
 public sealed record SnapshotReply(
@@ -73,7 +73,7 @@ public sealed record SnapshotReply(
     }
 }
 
-/// <summary>A part of a snapshot; empty if it is no longer held.</summary>
+/// <summary>A part of a snapshot; empty if the node no longer holds the snapshot.</summary>
 /// <param name="Entries">The entries from the requested index on.</param>
 [GenerateSerializer, Immutable, Alias("diststore.snapshotpart")]
 public sealed record SnapshotPart([property: Id(0)] Entry?[] Entries);

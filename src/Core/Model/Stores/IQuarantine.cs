@@ -9,8 +9,8 @@ public interface IQuarantine
     IReadOnlyList<QuarantinedStore> All { get; }
 
     /// <summary>
-    /// Marks the node's store for quarantine. The next time it is opened, it is quarantined and replaced by an empty
-    /// store. So the node has to restart now.
+    /// Marks the node's store for quarantine. The store is moved and replaced by an empty store only when it is next
+    /// opened. So the node has to restart after this call.
     /// </summary>
     /// <param name="reason">The reason, for programs.</param>
     /// <param name="text">The reason as a sentence without a full stop.</param>
@@ -25,8 +25,8 @@ public interface IQuarantine
     void Delete(QuarantinedStore store);
 
     /// <summary>
-    /// Returns the entry with exactly this key and version from a quarantined store; <see langword="null"/> if none has
-    /// it or can read it.
+    /// Returns the entry with exactly this key and version from a quarantined store; <see langword="null"/> if no
+    /// quarantined store has a readable entry of that version.
     /// </summary>
     ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted);
 
@@ -39,12 +39,15 @@ public interface IQuarantine
 
     /// <summary>
     /// Builds a store from what can be read of a damaged one, and from what other nodes have. The new store replaces
-    /// the node's store the next time that is opened. If an earlier repair recovered more, the files do not change.
+    /// the node's current store when the node next opens its store. An incomplete new store is not used if an earlier
+    /// repair recovered at least as much.
     /// </summary>
     /// <param name="damaged">The quarantined store.</param>
     /// <param name="source">Provides the entries that the damaged store lacks.</param>
     /// <param name="cancellationToken">Stops the repair.</param>
-    /// <returns>The result, and whether the new store will be used. If so, the node has to restart now.</returns>
+    /// <returns>
+    /// The result, and whether the new store will be used. If it will be used, the node has to restart.
+    /// </returns>
     Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(
         QuarantinedStore damaged,
         IRepairSource source,
@@ -59,14 +62,15 @@ public interface IRepairSource
     IReadOnlyList<string> Nodes { get; }
 
     /// <summary>
-    /// Returns the entries with exactly these keys and versions, in their order; <see langword="null"/> for those that
-    /// no node has. It may return fewer, but at least one.
+    /// Returns the entries with exactly these keys and versions, in the order of <paramref name="wanted"/>;
+    /// <see langword="null"/> for a version that no node has. The result may be shorter than <paramref name="wanted"/>,
+    /// but has at least one element.
     /// </summary>
     Task<IReadOnlyList<Entry?>> ReadVersionsAsync(IReadOnlyList<KeyVersion> wanted);
 
     /// <summary>
-    /// Calls <see cref="IQuarantine.ReadIndexAsync"/> on a node. The repair needs this if the damaged log has a gap,
-    /// because it then cannot tell which versions are missing.
+    /// Calls <see cref="IQuarantine.ReadIndexAsync"/> on a node. A repair needs other nodes' change indexes if the
+    /// damaged store's log has a gap. The damaged store alone then does not show which versions are missing.
     /// </summary>
     Task<KeyVersion[]> ReadIndexAsync(string node, long after);
 }

@@ -16,8 +16,8 @@ namespace Diststore.Core.Model.Stores;
 /// unfinished sync, and removing tombstones or expired idempotency records.
 /// </para>
 /// <para>
-/// Reads are thread-safe and see only applied entries. Operations throw <see cref="StoreFailedException"/> if the
-/// medium fails. The outcome of that write is unknown, and the store accepts no more writes until it is opened again.
+/// Reads are thread-safe and see only applied entries. Operations throw <see cref="StoreFailedException"/> if the disk
+/// fails. The outcome of a failed write is unknown, and the store accepts no more writes until it is opened again.
 /// </para>
 /// </summary>
 public interface IStore : IAsyncDisposable
@@ -31,7 +31,10 @@ public interface IStore : IAsyncDisposable
     /// <summary>The node's quarantined stores.</summary>
     IQuarantine Quarantine { get; }
 
-    /// <summary>The free bytes of the disk some seconds ago, if known. Never waits for the disk. Thread-safe.</summary>
+    /// <summary>
+    /// The free bytes of the disk, as measured up to some seconds ago; null if unknown. Never waits for the disk.
+    /// Thread-safe.
+    /// </summary>
     long? RecentFreeBytes { get; }
 
     /// <summary>Returns the state of the disk. Thread-safe.</summary>
@@ -45,9 +48,9 @@ public interface IStore : IAsyncDisposable
     Task WriteBackupAsync(Stream destination, CancellationToken cancellationToken);
 
     /// <summary>
-    /// Stores a view if it is newer than the stored one, and raises the highest epoch seen to the view's epoch. If the
-    /// view is of another history and this store's node is its primary (<paramref name="asPrimary"/>), the store's data
-    /// becomes the start of that history.
+    /// Stores a view if it is newer than the stored view, and raises <see cref="StoreState.HighestEpoch"/> to the
+    /// view's epoch. <paramref name="asPrimary"/> is true if the view names this store's node as the primary. If so,
+    /// and if the view is of another history, the store's data becomes the start of that history.
     /// </summary>
     ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary);
 
@@ -58,8 +61,8 @@ public interface IStore : IAsyncDisposable
     ValueTask ForgetViewAsync(long epoch, Guid cluster);
 
     /// <summary>
-    /// Persists a batch as pending, if it continues the log and <paramref name="epoch"/>, the request's epoch, is not
-    /// below the highest one seen.
+    /// Persists a batch as pending. Refuses if the batch does not continue the log, or if <paramref name="epoch"/>, the
+    /// request's epoch, is below <see cref="StoreState.HighestEpoch"/>.
     /// </summary>
     ValueTask<AppendResult> AppendAsync(long epoch, Batch batch);
 
@@ -80,14 +83,16 @@ public interface IStore : IAsyncDisposable
 
     /// <summary>
     /// Starts a sync and drops all pending batches. A full sync also resets the applied position, and continues an
-    /// earlier full sync of the same history. Returns <see langword="false"/> if the sync must not start.
+    /// earlier full sync of the same history. Returns <see langword="false"/> if the sync must not start, see
+    /// <see cref="StoreState.StartSync"/>.
     /// </summary>
     ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history);
 
     /// <summary>
-    /// Writes a page of a full sync. The page covers the range of keys that follows <paramref name="after"/>. Its
-    /// entries replace stored ones of any version, and stored keys of that range that the page lacks are removed. One
-    /// call removes a bounded number of keys: repeat the call while it returns <see cref="PageOutcome.Partial"/>.
+    /// Writes a page of a full sync. The page covers the range of keys that follows <paramref name="after"/>. The
+    /// page's entries replace stored entries of any version. A stored key in that range is removed if the page lacks
+    /// the key. One call removes a bounded number of keys: repeat the call while it returns
+    /// <see cref="PageOutcome.Partial"/>.
     /// </summary>
     ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page);
 
@@ -101,7 +106,7 @@ public interface IStore : IAsyncDisposable
     /// Removes a bounded number of tombstones that were ordered before <paramref name="orderedBefore"/>, and raises
     /// <see cref="StoreState.CompactedThrough"/>. Returns whether more may be left.
     /// </summary>
-    /// <param name="orderedBefore">The end of the retention time.</param>
+    /// <param name="orderedBefore">Tombstones that were ordered at this time or later are kept.</param>
     /// <param name="keepFrom">The first sequence that a learner still needs. Tombstones from there on are kept.</param>
     ValueTask<bool> CollectTombstonesAsync(DateTimeOffset orderedBefore, long keepFrom);
 
@@ -112,7 +117,7 @@ public interface IStore : IAsyncDisposable
     ValueTask<Entry?> ReadAsync(string key);
 
     /// <summary>
-    /// Reads an applied entry, which may be a tombstone, if it is in memory. Returns <see langword="false"/> if this
+    /// Reads an applied entry from memory. The entry may be a tombstone. Returns <see langword="false"/> if the read
     /// would need the disk, or if the store is closed.
     /// </summary>
     bool TryRead(string key, out Entry? entry);
@@ -155,7 +160,9 @@ public interface IStore : IAsyncDisposable
     /// Scrubs the next rows: compares the content of the store with <see cref="StoreState.Digest"/>. Returns
     /// <see langword="null"/> until the pass is complete. One caller at a time.
     /// </summary>
-    /// <param name="restart">True to begin a new pass. A pass reads the store as it was at its beginning.</param>
+    /// <param name="restart">
+    /// True to begin a new pass. A pass reads a snapshot that is taken when the pass begins.
+    /// </param>
     ValueTask<ScrubResult?> ScrubAsync(bool restart);
 
     /// <summary>
@@ -173,12 +180,12 @@ public interface IStore : IAsyncDisposable
 
     /// <summary>
     /// Reads the keys of local-only entries after <paramref name="after"/>, up to and including
-    /// <paramref name="through"/> or to the end. The page ends with the key that reaches <paramref name="maxBytes"/>.
+    /// <paramref name="through"/> or to the end. The page ends once its size reaches <paramref name="maxBytes"/>.
     /// </summary>
     ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes);
 }
 
-/// <summary>The store's medium has failed. The outcome of the current write is unknown.</summary>
+/// <summary>The store's disk has failed. The outcome of the current write is unknown.</summary>
 public sealed class StoreFailedException : Exception
 {
     /// <summary>Creates an exception with a message.</summary>
@@ -218,7 +225,9 @@ public readonly record struct AppendResult(AppendStatus Status, LogPosition Last
 /// <param name="Prefix">The prefix of the keys; empty for all.</param>
 /// <param name="After">The key after which the scan starts; <see langword="null"/> for the first.</param>
 /// <param name="MaxKeys">The limit of keys.</param>
-/// <param name="MaxBytes">The size of the page in bytes. The page ends with the entry that reaches it.</param>
+/// <param name="MaxBytes">
+/// The size limit in bytes. The entry with which the page reaches this limit is the last one.
+/// </param>
 /// <param name="Tombstones">True to include tombstones.</param>
 public sealed record KeyScan(string Prefix, string? After, int MaxKeys, int MaxBytes, bool Tombstones);
 
@@ -244,7 +253,9 @@ public enum PageOutcome
 /// <param name="Prefix">The prefix of the keys; empty for all.</param>
 /// <param name="After">The key after which the scan starts; <see langword="null"/> for the first.</param>
 /// <param name="MaxKeys">The limit of keys.</param>
-/// <param name="MaxBytes">The size of the page in bytes. The page ends with the head that reaches it.</param>
+/// <param name="MaxBytes">
+/// The size limit in bytes. The head with which the page reaches this limit is the last one.
+/// </param>
 /// <param name="NotExpiredAt">Excludes entries that have expired at this time.</param>
 public sealed record HeadScan(
     string Prefix,
@@ -259,13 +270,14 @@ public sealed record HeadScan(
 
     /// <summary>
     /// A random id that all pages of a scan share. The pages then include only keys that had rows when the first page
-    /// was read. So the scan ends however many keys are added. A head may be as old as that page. If the store has no
-    /// snapshot with this id, this page counts as the first.
+    /// was read. So the scan ends even if clients keep adding keys. A head on a later page may show the key as it was
+    /// at the first page. If the store has no snapshot with this id, the requested page counts as the first page.
     /// </summary>
     public Guid? Snapshot { get; init; }
 
     /// <summary>
-    /// The lowest key that the scan can return. Without a prefix, it is the first key after the internal rows.
+    /// The lowest key that the scan can return. If <see cref="Prefix"/> is empty, this is the first key after the
+    /// internal rows.
     /// </summary>
     public string First => Prefix.Length == 0 ? InternalKeys.FirstUserKey : Prefix;
 }
@@ -277,11 +289,11 @@ public sealed record HeadScan(
 public sealed record HeadPage(ImmutableArray<EntryHead> Heads, string? Next, LogPosition Applied);
 
 /// <summary>Entries of many keys.</summary>
-/// <param name="Entries">The entries in the order of the keys; <see langword="null"/> for each missing one.</param>
+/// <param name="Entries">The entries in the order of the keys; <see langword="null"/> for a key without a row.</param>
 public sealed record ManyEntries(IReadOnlyList<Entry?> Entries);
 
 /// <summary>The result of a scrub.</summary>
-/// <param name="Applied">The applied position of the data that it read.</param>
+/// <param name="Applied">The applied position of the data that the scrub read.</param>
 /// <param name="Difference">
 /// A description of how that data differs from what was written; <see langword="null"/> if it is intact.
 /// </param>
@@ -312,12 +324,12 @@ public sealed record KeyPage(
 /// <summary>Changes in sequence order.</summary>
 /// <param name="Entries">The entries, tombstones included.</param>
 /// <param name="Through">The sequence up to which this page is complete. The next page starts here.</param>
-/// <param name="IsComplete">True if it reaches <paramref name="Applied"/>.</param>
+/// <param name="IsComplete">True if the page reaches <paramref name="Applied"/>.</param>
 /// <param name="Applied">The applied position at the time of the read.</param>
 /// <param name="Epochs">The epoch history up to <paramref name="Applied"/>.</param>
 /// <param name="CompactedThrough"><see cref="StoreState.CompactedThrough"/> at that time.</param>
 /// <param name="IdempotencyExpiredThrough">
-/// The sequence up to which <see cref="StoreState.Idempotency"/> is expired.
+/// The sequence up to which the records of <see cref="StoreState.Idempotency"/> have expired.
 /// </param>
 /// <param name="ShortIdempotencyExpiredThrough">
 /// The corresponding sequence for <see cref="StoreState.ShortIdempotency"/>.
@@ -340,7 +352,7 @@ public readonly record struct IndexedChange(long Sequence, string Key);
 /// <summary>Rows of the change index in sequence order.</summary>
 /// <param name="Rows">The rows, including those of tombstones.</param>
 /// <param name="Through">The sequence up to which this page is complete. The next page starts here.</param>
-/// <param name="IsComplete">True if it reaches <paramref name="Applied"/>.</param>
+/// <param name="IsComplete">True if the page reaches <paramref name="Applied"/>.</param>
 /// <param name="Applied">The applied position at the time of the read.</param>
 /// <param name="Epochs">The epoch history up to <paramref name="Applied"/>.</param>
 /// <param name="CompactedThrough"><see cref="StoreState.CompactedThrough"/> at that time.</param>

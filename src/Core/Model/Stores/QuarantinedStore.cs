@@ -13,8 +13,8 @@ public enum QuarantineReason
     LostWrites = 1,
 
     /// <summary>
-    /// A repaired or restored store replaces this one. This one is deleted at once, but its local-only entries are
-    /// kept.
+    /// A repaired or restored store replaces this one. The replaced store is deleted at once, but its local-only
+    /// entries are kept.
     /// </summary>
     Replaced = 2,
 }
@@ -23,8 +23,11 @@ public enum QuarantineReason
 /// <param name="Name">The name of its folder: the time at which it was quarantined.</param>
 /// <param name="Reason">The reason, for programs.</param>
 /// <param name="Text">The reason as a sentence without a full stop.</param>
-/// <param name="At">The time at which the reason was found.</param>
-/// <param name="StoreId">The store's id; empty if it cannot be read. The other fields are then unknown, too.</param>
+/// <param name="At">When the node found the reason for the quarantine.</param>
+/// <param name="StoreId">
+/// The store's id; empty if the store's metadata cannot be read. The history, the positions and the number of keys are
+/// then unknown too.
+/// </param>
 /// <param name="History">The history of its data.</param>
 /// <param name="Applied">Its last applied position.</param>
 /// <param name="Last">The end of its log.</param>
@@ -46,9 +49,7 @@ public sealed record QuarantinedStore(
     [property: Id(10)] RepairAttempt? Repair = null
 )
 {
-    /// <summary>
-    /// True if the store is damaged and may hold replicated entries, so that a repair can bring them back.
-    /// </summary>
+    /// <summary>True if the store is damaged and may hold replicated entries, which a repair could recover.</summary>
     public bool HasDamagedData => Reason == QuarantineReason.Damaged && MayHoldEntries;
 
     /// <summary>The warning for operators.</summary>
@@ -67,7 +68,10 @@ public sealed record QuarantinedStore(
     // If the id is empty, the store's metadata cannot be read, so its content is unknown.
     private bool MayHoldEntries => StoreId == Guid.Empty || Last != LogPosition.Zero || Keys > 0;
 
-    /// <summary>Describes a store that is about to be quarantined.</summary>
+    /// <summary>
+    /// Describes a store that is about to be quarantined. <see cref="Name"/> and <see cref="Bytes"/> are placeholders
+    /// until the store has been moved to its folder.
+    /// </summary>
     public static QuarantinedStore Of(
         QuarantineReason reason,
         string text,

@@ -6,8 +6,8 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Model.Stores;
 
 /// <summary>
-/// The metadata of a store between two write operations. Its methods are the rules for all write operations; the memory
-/// store and the disk store both use them.
+/// The metadata of a store between two write operations. The methods of this record are the rules for all write
+/// operations. The memory store and the disk store both use these methods.
 /// </summary>
 /// <param name="HighestEpoch">The highest epoch seen. Requests of lower epochs are refused.</param>
 /// <param name="View">The newest view seen.</param>
@@ -22,7 +22,9 @@ namespace Diststore.Core.Model.Stores;
 /// <param name="Entries">The number of applied entries, without tombstones and internal rows.</param>
 /// <param name="LocalEntries">The number of local-only entries.</param>
 /// <param name="LiveBytes">The size of the applied entries in bytes: their keys in UTF-8, and their values.</param>
-/// <param name="LocalBytes">The size of the local-only entries, counted alike.</param>
+/// <param name="LocalBytes">
+/// The size of the local-only entries in bytes, counted like <paramref name="LiveBytes"/>.
+/// </param>
 /// <param name="SyncedThrough">
 /// The position up to which an unfinished sync has fetched changes; <see langword="null"/> at other times.
 /// </param>
@@ -38,8 +40,8 @@ namespace Diststore.Core.Model.Stores;
 /// The <see cref="Views.ClusterIdentity"/>; empty before the store belongs to a cluster.
 /// </param>
 /// <param name="Digest">
-/// The sum modulo 2^64 of the <c>EntryHash</c> of each entry that <paramref name="Entries"/> counts. Each write
-/// changes it. If a row is lost or corrupted, the sum over the rows no longer matches it.
+/// The sum modulo 2^64 of the <c>EntryHash</c> of each entry that <paramref name="Entries"/> counts. Each write updates
+/// this sum. If a row is lost or corrupted, a sum that is computed anew from the rows differs from this stored sum.
 /// </param>
 public sealed record StoreState(
     long HighestEpoch,
@@ -66,7 +68,8 @@ public sealed record StoreState(
 )
 {
     // A store that is restored from a backup, or leaves its cluster, skips this many epochs. The former masters may
-    // have used the epochs after its highest one, and an epoch that is used twice would give two writes one version.
+    // have used the epochs after this store's HighestEpoch, and an epoch that is used twice would give two writes one
+    // version.
     private const int SkippedEpochs = 1000;
 
     /// <summary>The state of a new store.</summary>
@@ -122,8 +125,8 @@ public sealed record StoreState(
     /// Decides whether a local-only entry may be written, and returns the outcome of that write. A write that needs no
     /// additional space is always allowed.
     /// </summary>
-    /// <param name="oldBytes">The size of the entry that it replaces, if any.</param>
-    /// <param name="bytes">Its own size.</param>
+    /// <param name="oldBytes">The size of the replaced entry; null if the key has no entry yet.</param>
+    /// <param name="bytes">The size of the new entry.</param>
     /// <param name="maxBytes">The quota of all local-only entries.</param>
     public WriteOutcome EvaluateLocalOnlyWrite(long? oldBytes, long bytes, long maxBytes)
     {
@@ -166,8 +169,8 @@ public sealed record StoreState(
         Epochs.Contains(batch.Last, Applied) || Pending.Exists(pending => pending.Last == batch.Last);
 
     /// <summary>
-    /// Returns the state after a batch was appended that <see cref="EvaluateAppend"/> accepted. If the batch is in the
-    /// log already, this is the same instance.
+    /// Returns the state after an append. <see cref="EvaluateAppend"/> must have accepted the batch. If the batch is in
+    /// the log already, returns this same instance.
     /// </summary>
     public StoreState WithAppended(Batch batch)
     {
@@ -202,8 +205,8 @@ public sealed record StoreState(
     }
 
     /// <summary>
-    /// Returns the pending batches to apply up to a commit position, and the state afterwards. There are none if no
-    /// pending batch ends there: the position is applied already or belongs to another log.
+    /// Returns the pending batches to apply up to a commit position, and the state afterwards. No batch is applied if
+    /// no pending batch ends exactly at that position. Such a position is applied already, or belongs to another log.
     /// </summary>
     public ApplyDecision ApplyThrough(LogPosition commit)
     {
@@ -258,11 +261,11 @@ public sealed record StoreState(
     }
 
     /// <summary>
-    /// Returns the state after a view was seen. If the view has another history and this node is its primary, the
+    /// Returns the state after a view was seen. If the view has another history and names this node as the primary, the
     /// store's data becomes the start of that history.
     /// </summary>
     /// <param name="view">The view.</param>
-    /// <param name="asPrimary">True if the store's node is its primary.</param>
+    /// <param name="asPrimary">True if the view names the store's node as the primary.</param>
     /// <param name="findHighestVersion">
     /// Finds the highest version in the store. Called only if a new history starts.
     /// </param>
@@ -281,7 +284,7 @@ public sealed record StoreState(
             next = next with { View = view };
         }
 
-        // A newer view settles the request to add the candidate: the registry has granted it, or never will.
+        // A newer view settles the request to add the candidate: the registry has granted that request, or never will.
         if (view.Epoch > CandidateEpoch)
         {
             next = next with { Candidate = null };
@@ -302,9 +305,9 @@ public sealed record StoreState(
     public EpochHistory EpochsWithPending => EpochsWith(Pending);
 
     /// <summary>
-    /// Returns the state at the start of a sync, or <see langword="null"/> if it must not start: a higher epoch was
-    /// seen, or the caller asks for changes only although a full sync has not fetched all its pages. A full sync
-    /// resumes an unfinished full sync of the same history at its cursor.
+    /// Returns the state at the start of a sync. Returns <see langword="null"/> if a higher epoch was seen, or if
+    /// <paramref name="kind"/> is <see cref="SyncKind.Changes"/> while an unfinished full sync still lacks pages. A
+    /// full sync resumes an unfinished full sync of the same history at its cursor.
     /// </summary>
     public StoreState? StartSync(long epoch, SyncKind kind, Guid history)
     {
@@ -347,8 +350,8 @@ public sealed record StoreState(
 
     /// <summary>
     /// Decides whether a page of a full sync may be written. The request's epoch must not be below the highest one
-    /// seen. <paramref name="after"/>, the key after which the page begins, must be that of the <see cref="Cursor"/>,
-    /// or null for a first page.
+    /// seen. <paramref name="after"/>, the key after which the page begins, must equal <see cref="SyncCursor.After"/>
+    /// of the <see cref="Cursor"/>, or be null for a first page.
     /// </summary>
     public PageDecision EvaluatePage(long epoch, string? after, KeyPage page)
     {
@@ -384,7 +387,8 @@ public sealed record StoreState(
     {
         ArgumentNullException.ThrowIfNull(page);
         long firstSequence = after is null ? page.Applied.Sequence : Cursor!.FirstSequence;
-        // With the last page, this store lacks the same tombstones as the primary, so it takes over its limit.
+        // With the last page, this store lacks the same tombstones as the primary, so it takes over the primary's
+        // CompactedThrough.
         long compactedThrough = page.HasMore ? CompactedThrough : page.CompactedThrough;
         var cursor = new SyncCursor(page.LastKey(after), firstSequence);
         return this with { Cursor = cursor, CompactedThrough = compactedThrough };
@@ -427,7 +431,9 @@ public sealed record StoreState(
     /// </summary>
     public long CompactableThrough(long keepFrom) => Math.Min(keepFrom - 1, Applied.Sequence);
 
-    /// <summary>Returns the state after tombstones up to that sequence were removed.</summary>
+    /// <summary>
+    /// Returns the state after the tombstones up to the sequence <paramref name="through"/> were removed.
+    /// </summary>
     public StoreState WithCompactedThrough(long through) =>
         this with
         {
@@ -435,7 +441,8 @@ public sealed record StoreState(
         };
 
     /// <summary>
-    /// The next removal of expired idempotency records; <see langword="null"/> if none have expired since the last one.
+    /// The next removal of expired idempotency records; <see langword="null"/> if no records have expired since the
+    /// last purge.
     /// </summary>
     public IdempotencyPurge? NextPurge =>
         PurgeOf(ShortIdempotency, isShort: true) ?? PurgeOf(Idempotency, isShort: false);
@@ -471,8 +478,8 @@ public sealed record StoreState(
         return records with { PurgedThrough = Math.Max(records.PurgedThrough, purgedThrough) };
     }
 
-    // Returns the last sequence that a purge may remove. It is zero during a full sync, because its pages may still
-    // bring older records.
+    // Returns the last sequence that a purge may remove. The result is zero during a full sync, because the sync's
+    // pages may still bring older records.
     private long PurgeableThrough(IdempotencyRange records) =>
         IsFullySynced ? Math.Min(records.ExpiredThrough, Applied.Sequence) : 0;
 
@@ -496,8 +503,9 @@ public sealed record StoreState(
         if (hasEntriesBeyondApplied)
         {
             // The log continues at a new position after the highest entry, so no sequence is used twice. Learners and
-            // watchers cannot continue from an earlier position, because changes may be missing. But pending batches
-            // that follow the highest entry keep their positions, so a watcher that has seen one can continue.
+            // watchers cannot continue from an earlier position, because changes may be missing. If pending batches
+            // follow the highest entry, the log continues at that entry instead. These batches then keep their
+            // positions, so a watcher that has seen one of them can continue.
             ImmutableList<Batch> pending = PendingAfter(highestVersion);
             LogPosition start =
                 pending.Count > 0 ? highestVersion : new LogPosition(view.Epoch, highestVersion.Sequence + 1);
@@ -525,12 +533,13 @@ public sealed record StoreState(
     }
 
     /// <summary>
-    /// Returns the state of a store that is restored from a backup of this one. It has no view and a new history, and
-    /// skips the epochs that may have been used after the backup.
+    /// Returns the state of a store that is restored from a backup of this one. The restored store has a new history
+    /// and no view. It skips the epochs that may have been used after the backup.
     /// </summary>
     /// <param name="history">The random id of the new history.</param>
     /// <param name="extraEpochs">
-    /// More epochs to skip. Random, so that two clusters that are restored from the same backup use different epochs.
+    /// Further epochs to skip. The caller draws this number at random, so that two clusters that are restored from the
+    /// same backup use different epochs.
     /// </param>
     /// <param name="cluster">The random identity of the new cluster.</param>
     public StoreState Restored(Guid history, int extraEpochs, Guid cluster)
@@ -554,17 +563,18 @@ public sealed record StoreState(
     }
 
     /// <summary>
-    /// Describes the new store that a repair has built from the readable rows of this damaged one, and from other
-    /// nodes. If the new store is complete, it keeps the id of this store. Otherwise it gets a new id and counts as not
-    /// fully synced, so that it becomes the primary only in a forced election.
+    /// Describes the new store that a repair has built. This state is that of the damaged store. The repair used the
+    /// damaged store's readable rows, and entries from other nodes. If the new store is complete, it keeps the damaged
+    /// store's id. Otherwise the new store gets a new id and counts as not fully synced, so that it becomes the primary
+    /// only in a forced election.
     /// </summary>
-    /// <param name="id">The id of this store.</param>
+    /// <param name="id">The id of the damaged store.</param>
     /// <param name="newId">The random id that the new store gets if it is not complete.</param>
     /// <param name="built">The counts and the digest of the new store.</param>
     /// <param name="isLogIntact">True if this state and its pending batches include the end of the log.</param>
     /// <param name="isIndexIntact">
     /// True if the repair found the latest change of each key, tombstones included. If only tombstones are missing, the
-    /// new store still counts as complete. But a learner then needs a full sync from it.
+    /// new store still counts as complete. But a learner that syncs from the new store then needs a full sync.
     /// </param>
     public RepairedStore Repaired(Guid id, Guid newId, StoreState built, bool isLogIntact, bool isIndexIntact)
     {
@@ -593,12 +603,13 @@ public sealed record StoreState(
 
     /// <summary>
     /// Returns the state without the view, as a store of another cluster. A store without replicated data becomes like
-    /// a new one. With data it skips epochs, because the former masters may have used the next ones.
+    /// a new one. A store with replicated data skips epochs, because the former masters may have used the epochs after
+    /// <see cref="HighestEpoch"/>.
     /// </summary>
     /// <param name="epoch">
     /// The highest epoch that the caller knows. If the store has seen a higher one, nothing changes.
     /// </param>
-    /// <param name="cluster">The identity of the new cluster, or empty to join any.</param>
+    /// <param name="cluster">The identity of the new cluster, or empty if the store may join any cluster.</param>
     public StoreState WithoutView(long epoch, Guid cluster)
     {
         if (epoch < HighestEpoch)
@@ -622,8 +633,8 @@ public sealed record StoreState(
         };
     }
 
-    // Returns the pending batches that continue the log after a new applied position. Batches that arrived during a
-    // sync can lie before that position, or not connect to it. Those are left out.
+    // Returns the pending batches that continue the log after a new applied position. A batch that arrived during a
+    // sync is left out if it lies before that position, or if there is a gap between the position and the batch.
     private ImmutableList<Batch> PendingAfter(LogPosition applied)
     {
         int next = Pending.FindIndex(batch => batch.Before == applied);

@@ -3,8 +3,8 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Model.Views;
 
 /// <summary>
-/// Compares cluster identities. The first election draws a random id that never changes afterwards. Each view carries
-/// it and each store keeps it. A store with an empty id belongs to no cluster yet and can join any.
+/// Compares cluster identities. The first election draws a random id that never changes afterwards. Each view and each
+/// store has this id. A store with an empty id belongs to no cluster yet and can join any.
 /// </summary>
 internal static class ClusterIdentity
 {
@@ -43,7 +43,8 @@ internal static class ClusterIdentity
         return members[0].ClusterIdentity;
     }
 
-    // Running masters decide. Without masters, the nodes with replicated data decide. Without those, all nodes do.
+    // Returns the nodes whose cluster identities count: the running masters. If there are no masters, returns the nodes
+    // with replicated data. If no node has such data, returns all nodes.
     private static IReadOnlyCollection<PingReply> SelectDecidingNodes(IReadOnlyCollection<PingReply> replies)
     {
         // Every role other than Copies is that of a master.

@@ -4,10 +4,10 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Model.Views;
 
 /// <summary>
-/// The committed position that the registry knows and stores. Writes up to it may have been acknowledged, so every
-/// store in sync has them. If the log of such a store ends earlier, its disk has lost writes, and it must not become
-/// the primary. A caller must read this position first, and the end of the store's log afterwards. Otherwise writes
-/// that were committed in between would seem to be lost.
+/// The committed position that the registry knows and stores. Writes up to this position may have been acknowledged, so
+/// every store in sync must have these writes. If the log of such a store ends earlier, the store's disk has lost
+/// writes, and the store's node must not become the primary. A caller must read this position first, and the end of the
+/// store's log afterwards. Otherwise writes that were committed in between would seem to be lost.
 /// </summary>
 /// <param name="History">The history that the position belongs to.</param>
 /// <param name="Position">The newest position that a node has reported as applied.</param>
@@ -39,7 +39,8 @@ public sealed record CommittedLog(
     }
 
     /// <summary>
-    /// Returns the newest committed position of a history: the known one, or one from a round of pings.
+    /// Returns the newest committed position of a history: <paramref name="known"/>, or a newer position from the
+    /// replies to a round of pings.
     /// </summary>
     internal static CommittedLog? AfterPings(
         CommittedLog? known,

@@ -16,23 +16,28 @@ public enum LogPresence
     /// <summary>The log has the position.</summary>
     Contained = 1,
 
-    /// <summary>The log does not have it. It is from a discarded log, or from beyond the end.</summary>
+    /// <summary>
+    /// The log lacks the position: the position is from a discarded log, or beyond the end of this log.
+    /// </summary>
     Missing = 2,
 
-    /// <summary>The epochs of that time are not kept any more.</summary>
+    /// <summary>The position is older than the oldest epoch that the <see cref="EpochHistory"/> still has.</summary>
     TooOld = 3,
 }
 
 /// <summary>
 /// The first sequence of each epoch, ascending; like Kafka's leader epoch cache. Epochs without writes are left out.
 /// Within one line of writes (a history), each sequence belongs to exactly one epoch. A log position with another epoch
-/// is therefore from a discarded log. Only the latest <see cref="MaxEpochs"/> are kept: positions before them are
-/// unknown, and a reader that continues from such a position has to start over.
+/// is therefore from a discarded log. Only the latest <see cref="MaxEpochs"/> epochs are kept. Positions before these
+/// epochs are unknown, and a reader that continues from such a position has to start over.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.epochhistory")]
 public sealed record EpochHistory([property: Id(0)] ImmutableArray<EpochStart> Starts)
 {
-    /// <summary>The number of epochs kept. Each page of a sync contains them, so there must be few.</summary>
+    /// <summary>
+    /// The maximum number of epochs kept. It is small, because each page of changes in a sync carries the whole epoch
+    /// history.
+    /// </summary>
     public const int MaxEpochs = 1024;
 
     /// <summary>The epoch history of an empty log.</summary>

@@ -34,8 +34,8 @@ public sealed record MasterId(
 /// contested.
 /// </param>
 /// <param name="IsContested">
-/// True if a store of another history replied that may hold acknowledged writes. Until an operator decides, no node
-/// joins and no write is acknowledged.
+/// True if the registry has found a store that is of another history and may hold acknowledged writes. Until an
+/// operator decides, no node joins and no write is acknowledged.
 /// </param>
 /// <param name="Reservation">The restart reservation of a stopped master, if any.</param>
 /// <param name="Maintenance">The masters for which an operator announced a short stop.</param>
@@ -98,8 +98,9 @@ public sealed record MasterView(
 
     /// <summary>
     /// Returns whether <paramref name="master"/>, whose store remembers this view, may hold acknowledged writes that
-    /// the history of <paramref name="otherView"/> lacks. There is no conflict if that view is of another cluster, or
-    /// if an operator has forced its history and so accepted the loss.
+    /// the history of <paramref name="otherView"/> lacks. There is no conflict if <paramref name="otherView"/> is of
+    /// another cluster, or if an operator has forced the history of <paramref name="otherView"/> and so accepted the
+    /// loss.
     /// </summary>
     public bool ConflictsWith(MasterView otherView, MasterId master)
     {
@@ -140,7 +141,7 @@ public sealed record MasterView(
 /// </summary>
 /// <param name="Name">The master's name, for messages.</param>
 /// <param name="StoreId">The master's store.</param>
-/// <param name="AppliedThrough">The position up to which it had applied the log.</param>
+/// <param name="AppliedThrough">The position up to which the master had applied the log.</param>
 /// <param name="Duration">The longest wait, on the registry's clock.</param>
 [GenerateSerializer, Immutable, Alias("diststore.restartreservation")]
 public sealed record RestartReservation(
@@ -151,8 +152,8 @@ public sealed record RestartReservation(
 );
 
 /// <summary>
-/// A maintenance that an operator announced: the master will soon be back. Both masters can have one, so the items form
-/// a linked list.
+/// A maintenance that an operator announced: the master will soon be back. Both masters can be in maintenance at once,
+/// so these records form a linked list through <paramref name="Next"/>.
 /// </summary>
 /// <param name="StoreId">The master's store.</param>
 /// <param name="Duration">The length of the maintenance, on the registry's clock.</param>
@@ -164,7 +165,7 @@ public sealed record Maintenance(
     [property: Id(2)] Maintenance? Next = null
 )
 {
-    /// <summary>Returns the items of a list, which may be <see langword="null"/>.</summary>
+    /// <summary>Returns the items of a list. <see langword="null"/> stands for the empty list.</summary>
     public static IEnumerable<Maintenance> All(Maintenance? list)
     {
         for (Maintenance? item = list; item is not null; item = item.Next)

@@ -3,14 +3,14 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Model.Views;
 
 /// <summary>
-/// The store of a member of the in-sync set that has lost acknowledged writes, so that its node cannot become the
+/// A store that has lost acknowledged writes, although its node is in the in-sync set. That node cannot become the
 /// primary.
 /// </summary>
 /// <param name="Name">The name of its node.</param>
 /// <param name="Last">The end of its log.</param>
 /// <param name="Committed">The newest committed position.</param>
 /// <param name="Missing">
-/// The name of the other member of the in-sync set, if any. It is absent, and may have the lost writes.
+/// The name of the other member of the in-sync set, if any. That member does not answer, and may have the lost writes.
 /// </param>
 /// <param name="IsBeingRepaired">
 /// True if the store of <paramref name="Missing"/> is damaged, so that the nodes try to repair it.

@@ -42,7 +42,7 @@ internal readonly record struct Datagram(DatagramType Type, ulong Sender, ulong 
     /// <summary>True if a <see cref="DatagramType.WhoHas"/> also searches local-only entries.</summary>
     public bool IncludingLocalOnly { get; init; }
 
-    /// <summary>True if all holders should respond to a <see cref="DatagramType.WhoHas"/>, not only a sample.</summary>
+    /// <summary>True if every node should handle a <see cref="DatagramType.WhoHas"/>, not only a sample.</summary>
     public bool AsksEveryNode { get; init; }
 
     /// <summary>The changes in an <see cref="DatagramType.Invalidation"/>; otherwise default.</summary>

@@ -9,8 +9,8 @@ internal sealed class DatagramChannel(
     ITransport transport
 )
 {
-    // The secrets for the HMAC of datagrams. This node signs with the first one, and accepts a datagram that was signed
-    // with any of them. An empty secret means that datagrams have no HMAC.
+    // The secrets for the HMAC of datagrams. This node signs with the first secret, and accepts all of them. An empty
+    // secret means that datagrams have no HMAC.
     private readonly ReadOnlyMemory<byte>[] _clusterKeys =
         clusterKeys.Count == 0 ? [ReadOnlyMemory<byte>.Empty] : [.. clusterKeys];
     private readonly ulong _ownSenderId = DatagramCodec.SenderOf(name);
@@ -65,7 +65,9 @@ internal sealed class DatagramChannel(
         }
     }
 
-    /// <summary>Reads a datagram from a node. Returns false if it is invalid or names another sender.</summary>
+    /// <summary>
+    /// Reads a datagram from <paramref name="node"/>. Returns false if the datagram is invalid or names another sender.
+    /// </summary>
     public bool TryRead(string node, ReadOnlySpan<byte> bytes, out Datagram datagram)
     {
         foreach (ReadOnlyMemory<byte> clusterKey in _clusterKeys)

@@ -15,12 +15,12 @@ namespace Diststore.Core.Nodes.Discovery;
 /// <code>
 /// "DSTO" | format version 1 | type 1 | sender 8 | request id 8 | body | with a cluster key: HMAC 16
 ///
-/// WhoHas        flags 1 (bit 0: local-only too, bit 1: all holders) | key length 2 | key
+/// WhoHas        flags 1 (bit 0: local-only too, bit 1: asks every node) | key length 2 | key
 /// responses     empty
 /// Invalidation  count 1 | count times: key length 2 | key | epoch 8 | sequence 8
 /// </code>
 /// The HMAC is HMAC-SHA256 over all preceding bytes, truncated to 16 bytes (RFC 2104, section 5). It proves that the
-/// sender has the cluster key. It does not prevent replays: datagrams are hints, and a repeated one is harmless.
+/// sender has the cluster key. Replays are possible, but datagrams are hints, so a repeated one is harmless.
 /// <para>
 /// A response is never larger than its query. Otherwise an attacker could forge the sender's address and use the
 /// cluster to amplify traffic.
@@ -28,7 +28,7 @@ namespace Diststore.Core.Nodes.Discovery;
 /// </summary>
 internal static class DatagramCodec
 {
-    /// <summary>The maximum size of a datagram in bytes. Common links do not fragment it.</summary>
+    /// <summary>The maximum size of a datagram in bytes. Common networks carry this size in one packet.</summary>
     public const int MaxBytes = 1200;
 
     /// <summary>The maximum number of changes in an invalidation.</summary>
@@ -69,7 +69,7 @@ internal static class DatagramCodec
     /// <param name="requestId">The id that responses repeat.</param>
     /// <param name="key">A key that conforms to <see cref="KeyRules"/>.</param>
     /// <param name="includingLocalOnly">True to search local-only entries too.</param>
-    /// <param name="asksEveryNode">True if all holders should respond, not only a sample.</param>
+    /// <param name="asksEveryNode">True if every node should handle the query, not only a sample.</param>
     public static int WriteWhoHas(
         Span<byte> destination,
         ReadOnlySpan<byte> clusterKey,
@@ -98,8 +98,8 @@ internal static class DatagramCodec
     }
 
     /// <summary>
-    /// Writes the response to a query. It has no body: its type is the answer. Returns the length of the datagram in
-    /// bytes.
+    /// Writes the response to a query. A response has no body, because <paramref name="type"/> is the answer. Returns
+    /// the length of the datagram in bytes.
     /// </summary>
     public static int WriteResponse(
         Span<byte> destination,
@@ -150,9 +150,9 @@ internal static class DatagramCodec
     }
 
     /// <summary>
-    /// Reads a datagram. Returns false unless it is exactly what <see cref="WriteWhoHas"/>, <see cref="WriteResponse"/>
-    /// or <see cref="WriteInvalidation"/> writes with the same cluster key. Verifies the HMAC before it parses the
-    /// fields. Never throws.
+    /// Reads a datagram. Returns true only for bytes that <see cref="WriteWhoHas"/>, <see cref="WriteResponse"/> or
+    /// <see cref="WriteInvalidation"/> could have written with the same cluster key. Verifies the HMAC before parsing
+    /// the fields. Never throws.
     /// </summary>
     public static bool TryRead(ReadOnlySpan<byte> source, ReadOnlySpan<byte> clusterKey, out Datagram datagram)
     {
@@ -276,8 +276,8 @@ internal static class DatagramCodec
         return length + MacBytes;
     }
 
-    // Checks the HMAC at the end of source, and cuts it off. Compares in constant time. Otherwise an attacker could
-    // guess a valid HMAC byte by byte.
+    // Checks the HMAC at the end of source, and removes the HMAC from source. The comparison takes constant time, so
+    // that an attacker cannot guess a valid HMAC byte by byte.
     private static bool TryVerifyAndRemoveMac(ref ReadOnlySpan<byte> source, ReadOnlySpan<byte> clusterKey)
     {
         if (clusterKey.IsEmpty)

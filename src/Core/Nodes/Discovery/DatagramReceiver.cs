@@ -4,7 +4,7 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes.Discovery;
 
-/// <summary>Checks the datagrams of other nodes, and passes each to the part that handles it. Thread-safe.</summary>
+/// <summary>Checks the datagrams of other nodes, and passes each to the handler for its type. Thread-safe.</summary>
 internal sealed class DatagramReceiver(
     NodeContext context,
     DatagramChannel channel,
@@ -14,8 +14,8 @@ internal sealed class DatagramReceiver(
     GatewayInvalidationFeed gatewayFeed
 )
 {
-    // Limits for the datagrams in progress; further ones are dropped. Who-has queries may wait for the store. The other
-    // datagrams, responses and invalidations, wait for the node's scheduler.
+    // Limits for the datagrams in progress; further ones are dropped. A who-has query may wait for the store. The other
+    // datagrams (responses and invalidations) wait for the node's scheduler.
     private const int MaxActiveQueries = 512;
     private const int MaxActiveOtherDatagrams = 4096;
 

@@ -10,7 +10,8 @@ namespace Diststore.Core.Nodes.Discovery;
 internal sealed class FetchHandler(RoleManager roleManager, LocalLookup localLookup)
 {
     /// <summary>
-    /// Returns one reply per request. When the replies fill one message, the remaining ones are <see langword="null"/>.
+    /// Returns one element for each request: its reply, or <see langword="null"/> if the earlier replies already fill
+    /// one message.
     /// </summary>
     public async Task<FetchReply?[]> HandleAsync(FetchRequest[] requests)
     {
@@ -30,9 +31,9 @@ internal sealed class FetchHandler(RoleManager roleManager, LocalLookup localLoo
         return replies;
     }
 
-    // The reply of a node that is not the primary. It has an entry, or the status Unknown: only the primary may answer
-    // a strong read, or say "not found". It carries the remaining time to live, because the expiry time is by the
-    // primary's clock, which the caller cannot compare with its own.
+    // Builds the reply of a node that is not the primary. Only the primary may answer a strong read or say "not found",
+    // so the status is Found or Unknown. The reply has the remaining time to live, because the caller cannot compare an
+    // expiry time of the primary's clock with its own clock.
     private FetchReply ToReply(FetchRequest request, LookupResult found)
     {
         bool isFreshEnough = found.Age <= request.MaxAge && found.CompleteThrough.Sequence >= request.MinSequence;

@@ -7,14 +7,15 @@ namespace Diststore.Core.Nodes.Discovery;
 /// <summary>The result of a search for a local-only entry.</summary>
 /// <param name="Entry">The entry, if it was found.</param>
 /// <param name="SilentNode">
-/// A node that may have the key but does not answer. It is then unknown whether the key exists.
+/// A node that may have the key but does not answer. If there is such a node, it is unknown whether the key exists.
 /// </param>
 internal readonly record struct LocalSearchResult(Entry? Entry, string? SilentNode = null);
 
 /// <summary>
-/// Searches the local-only entries of all nodes for a key that the masters do not have. It looks on this node first.
-/// Then it fetches from the nodes that respond to the who-has query. Then it calls the other nodes that may have the
-/// key. The key is "not found" only after each of them has answered or left the cluster. Node scheduler only.
+/// Searches the local-only entries of all nodes for a key that the masters do not have. Looks on this node first. Then
+/// fetches from the nodes that respond to the who-has query. Then calls the remaining candidates: the nodes that may
+/// have the key. The result is "not found" only after every candidate has answered or left the cluster. Node scheduler
+/// only.
 /// </summary>
 internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
 {
@@ -87,9 +88,9 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
                 }
             }
 
-            // A node that has left the cluster has taken its entries with it, so the search need not wait for it.
-            // HasLeft is true only for a node that this node has seen as a member before. An unknown candidate may have
-            // joined a moment ago, because the primary can learn of new members earlier than this node.
+            // The entries of a node that has left are gone, so the search need not wait for that node. HasLeft is false
+            // for a candidate that this node has never seen as a member. Such a candidate may have just joined, because
+            // the primary can learn of new members before this node does.
             context.RecordMembers();
             unanswered.RemoveAll(node => context.HasLeft(node));
             if (unanswered.Count == 0)

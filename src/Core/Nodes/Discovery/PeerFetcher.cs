@@ -5,9 +5,10 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes.Discovery;
 
-/// <summary>Another node's reply to a fetch, and when the request was sent. The age counts from then.</summary>
+/// <summary>A node's reply to a fetch, and the time at which the request was sent.</summary>
 internal sealed record PeerReply(FetchReply Reply, FreshnessTimestamp SentAt)
 {
+    /// <summary>Returns the age in the reply, plus the time since the request was sent.</summary>
     public TimeSpan Age(TimeProvider time) => FreshnessTimestamp.AddAges(Reply.Age, SentAt.Age(time));
 }
 
@@ -18,9 +19,8 @@ internal sealed record PeerReply(FetchReply Reply, FreshnessTimestamp SentAt)
 internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
 {
     /// <summary>
-    /// Limits the calls in progress, to all other nodes together. Each reply can have
-    /// <see cref="BatchLimits.MaxResponseBytes"/>, or one value of the largest size. It uses the connection that also
-    /// carries replication.
+    /// Limits the calls in progress, to all other nodes together. Their replies share a connection with replication,
+    /// and each can hold <see cref="BatchLimits.MaxResponseBytes"/> or one value of the maximum size.
     /// </summary>
     internal const int MaxCalls = 8;
 
@@ -33,8 +33,8 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
     private const int MaxBatchers = 256;
 
     /// <summary>
-    /// A marker in place of a reply: too many calls are waiting, so the node was not called. The node may be healthy.
-    /// Compare it by reference.
+    /// A marker in place of a reply: too many calls are waiting, so no call was made. This says nothing about the
+    /// health of the other node. Compare this marker by reference.
     /// </summary>
     public static readonly PeerReply Throttled = new(new FetchReply(FetchStatus.Unknown), default);
 
@@ -67,8 +67,9 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
     }
 
     /// <summary>
-    /// Fetches up to <see cref="BatchLimits.MaxRequests"/> keys from a node in one call. Returns the first replies that
-    /// fit into one message. <c>WasCalled</c> is false if too many calls were waiting.
+    /// Fetches up to <see cref="BatchLimits.MaxRequests"/> keys from a node in one call. Returns the replies in the
+    /// order of the requests, as many as fit into one message. <c>WasCalled</c> is false if too many calls were
+    /// waiting.
     /// </summary>
     public async Task<(IReadOnlyList<PeerReply> Fetched, bool WasCalled)> FetchManyAsync(
         string node,

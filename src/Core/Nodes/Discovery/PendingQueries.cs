@@ -3,8 +3,8 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>
-/// The who-has queries of this node that are in progress. A response repeats the random id of its query; one with an
-/// unknown id is dropped. Responses are only hints: they name a node that has the key, or end the wait for such a node.
+/// The who-has queries of this node that are in progress. A response repeats the random id of its query, and is dropped
+/// if that id is unknown. Responses are only hints: they name a node that has the key, or end the wait for such a node.
 /// Node scheduler only.
 /// </summary>
 internal sealed class PendingQueries(NodeContext context, DatagramChannel channel)

@@ -31,15 +31,15 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
     /// <summary>True if there was any response.</summary>
     public bool IsAnswered { get; private set; }
 
-    /// <summary>True if the query was sent again, to all holders instead of a sample.</summary>
+    /// <summary>True if the query was sent again, to every node instead of a sample.</summary>
     public bool AsksEveryNode { get; private set; }
 
     /// <summary>The nodes that have the key as a local-only entry.</summary>
     public IReadOnlyList<string> LocalHolders => _localHolders;
 
     /// <summary>
-    /// Records that the query was sent again, to every node, at the timestamp <paramref name="at"/>. The timeout starts
-    /// again, and an earlier "none" of a master no longer ends the wait.
+    /// Records that the query was sent again, to every node, at the timestamp <paramref name="at"/>. Restarts the
+    /// timeout, and resets <see cref="MasterHasNone"/> so that the reader waits for further holders.
     /// </summary>
     public void OnResent(long at)
     {
@@ -69,8 +69,8 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
     /// <summary>Records a node's response that it has local-only entries, but not this key.</summary>
     public void AddNoneLocal(string node)
     {
-        // MaxNamed is the longest list of nodes with local-only entries that the primary sends. Dropping a response
-        // beyond that number is harmless, because LocalSearch calls each node whose response is not recorded here.
+        // The primary never lists more than MaxListedHolders nodes with local-only entries. Dropping further responses
+        // is harmless, because LocalSearch calls each node whose response is not recorded here.
         if (_nodesWithoutLocalEntry.Count < LocalEntriesDirectory.MaxListedHolders && _nodesWithoutLocalEntry.Add(node))
         {
             MarkAnsweredAndWakeReader();
@@ -112,8 +112,8 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
     private void MarkAnsweredAndWakeReader()
     {
         IsAnswered = true;
-        TaskCompletionSource? changed = _nextResponse;
+        TaskCompletionSource? nextResponse = _nextResponse;
         _nextResponse = null;
-        changed?.SetResult();
+        nextResponse?.SetResult();
     }
 }

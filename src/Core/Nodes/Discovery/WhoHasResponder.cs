@@ -14,9 +14,9 @@ internal sealed class WhoHasResponder(
     private readonly ulong _ownSenderId = DatagramCodec.SenderOf(context.Settings.Name);
 
     /// <summary>
-    /// Responds to a query if this node can serve the key. In a large cluster, only the masters and a sample of the
-    /// other nodes respond, unless the query asks every node. In-sync masters and nodes with local-only entries also
-    /// respond if they do not have the key.
+    /// Responds with <see cref="DatagramType.Have"/> if this node can serve the key. In a large cluster, only the
+    /// in-sync masters and a sample of the other nodes respond, unless the query asks every node. In-sync masters and
+    /// nodes with local-only entries also send a response when they lack the key.
     /// </summary>
     public async ValueTask HandleAsync(string sender, Datagram query)
     {
@@ -38,8 +38,8 @@ internal sealed class WhoHasResponder(
         TimeSpan? age = await localLookup.FindAgeAsync(key);
         if (age <= context.Settings.MaxStaleness)
         {
-            // A node outside the sample may have accepted the query only because of its local-only entries. It does not
-            // offer its copy.
+            // A node outside the sample also gets here if it has local-only entries (see QuerySampler.Accepts). Such a
+            // node does not offer its copy.
             if (query.AsksEveryNode || sampler.IsSampled(id))
             {
                 channel.SendResponse(sender, id, DatagramType.Have);
@@ -54,7 +54,7 @@ internal sealed class WhoHasResponder(
         }
         else if (query.IncludingLocalOnly && context.Store.State.LocalEntries > 0)
         {
-            // Only nodes with local-only entries send this, because the reader waits only for such nodes.
+            // A node without local-only entries stays silent, because LocalSearch does not wait for it.
             channel.SendResponse(sender, id, DatagramType.NoneLocal);
         }
 

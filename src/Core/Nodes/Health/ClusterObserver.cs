@@ -8,10 +8,10 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Health;
 
 /// <summary>
-/// Pings the in-sync masters and asks the registry once a second; that is a <em>round</em>. From the replies it
-/// computes this node's <see cref="Availability"/>. A request for the cluster's status updates it too. Each round also
-/// adopts the registry's view, in case an announcement was lost. Node scheduler only, except for the members that are
-/// marked as thread-safe.
+/// Computes this node's <see cref="Availability"/>. Once a second, in a <em>round</em>, this class pings the in-sync
+/// masters and asks the registry for its view. The node adopts that view, in case an announcement was lost.
+/// <see cref="StatusReporter"/> also updates the availability, with the replies to its own pings. Node scheduler only,
+/// except for the members that are marked as thread-safe.
 /// </summary>
 /// <param name="context">The node's services.</param>
 /// <param name="views">The views that this node knows.</param>
@@ -24,39 +24,39 @@ internal sealed class ClusterObserver(
     Func<string, Task<PingReply?>> ping
 )
 {
-    // An outage means that no node can act as the primary: no in-sync master answers, or neither the primary nor the
-    // registry does. It counts only after this many rounds in a row, because a busy master may miss one ping.
+    // An outage means that no node can act as the primary: no in-sync master answers, or both the primary and the
+    // registry are silent. An outage counts only after this many rounds in a row, because a busy master may miss one
+    // ping.
     private const int RoundsBeforeOutage = 2;
 
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
 
-    // The list of reached nodes is used for this long. That exceeds two rounds, so the list gets older only if this
-    // process was paused.
+    // _reachedNodes is used for this long after the start of its round. Every round renews the list, so the list
+    // usually reaches this age only if this process was paused.
     private static readonly TimeSpan MaxAgeOfReachedNodes = 3 * Period;
 
     private readonly IsolationCheck _isolation = new(context);
     private volatile Availability _availability = Availability.Joined;
     private volatile PingReply? _primaryReply;
 
-    // By store id.
+    // The missing masters at the last update, by store id.
     private FrozenDictionary<Guid, MissingMaster> _missingMasters = FrozenDictionary<Guid, MissingMaster>.Empty;
     private RegistryState _registryState;
     private bool _registryHasNoView; // the registry replied that it has no view
     private string? _awaitedMaster; // the master that must reply before the registry restores a lost view
 
-    // The store that the registry has refused as the primary, because it lacks acknowledged writes. The registry may
-    // still report it after another store has become the primary.
+    // The store that the registry has refused to make the primary, because the store lacks acknowledged writes. The
+    // registry may still report this store after another one has become the primary.
     private OlderStore? _refusedOlderStore;
     private long _epochAtLastUpdate; // the epoch of the newest view at the last update
 
-    // Views up to this epoch existed before the registry's last reply. If that reply had no view, such a view is lost.
-    // A view with a higher epoch may have been stored after the reply.
+    // All views up to this epoch existed before the registry's last reply. So if the reply had no view, the registry
+    // has lost them. A view with a higher epoch is not lost: the registry may have stored it after the reply.
     private long _epochCoveredByRegistryReply;
     private string? _loggedConflict;
     private bool _wasPrimarySilent; // at the last update
 
-    // The limit of the store because of which writes are refused. It is None again as soon as the cluster accepts
-    // writes.
+    // Which limit the full store has reached. Becomes None when the cluster accepts writes again.
     private WriteRefusal _storeFullRefusal;
 
     // The rounds in a row with an outage, up to RoundsBeforeOutage.
@@ -77,7 +77,7 @@ internal sealed class ClusterObserver(
 
     /// <summary>
     /// The nodes that replied in the last round; <see langword="null"/> if that round is too long ago. The registry
-    /// uses this list to choose a node for itself or for a learner. Both would call the primary directly, so a reply
+    /// uses this list when it chooses its own host or a learner. These must reach the primary directly, so a reply
     /// through a relay does not count.
     /// </summary>
     public MasterId[]? ReachedNodes =>
@@ -128,9 +128,9 @@ internal sealed class ClusterObserver(
     }
 
     /// <summary>
-    /// Updates the availability from the replies to pings. Every in-sync master must have been pinged, because one
-    /// without a reply counts as missing. Returns the status of the masters; <see langword="null"/> if no view is
-    /// known.
+    /// Updates the availability from the replies to pings. The caller must have pinged every in-sync master, because a
+    /// master without a reply counts as missing. Returns the status of the masters; <see langword="null"/> if no view
+    /// is known.
     /// </summary>
     public MastersStatus? Update(IReadOnlyCollection<PingReply> replies)
     {
@@ -148,7 +148,7 @@ internal sealed class ClusterObserver(
         HashSet<Guid> repliedStoreIds = [.. replies.Select(static reply => reply.Id.StoreId)];
         MasterId[] inSyncSet = [.. view?.InSyncSet ?? []];
 
-        // The view is lost if it existed before a reply of the registry that lacked it.
+        // The registry has lost the view if the view existed before a reply in which the registry had none.
         bool registryLacksUsableView = _registryHasNoView || _awaitedMaster is not null;
         bool isViewLost = registryLacksUsableView && view?.Epoch <= _epochCoveredByRegistryReply;
         LogConflict(conflict);
@@ -163,8 +163,8 @@ internal sealed class ClusterObserver(
             .Where(static reply => reply.DamagedStores.Any())
             .MaxBy(static reply => reply.LostByDamage is not null);
 
-        // The primary counts as lost only after two missed pings, because a busy one may miss one. It also counts as
-        // lost if this node is isolated: an isolated primary answers its own ping, but the other nodes replace it.
+        // The primary counts as lost only after two missed pings, because a busy primary may miss one. An isolated node
+        // also counts the primary as lost, even if this node is the primary: the other nodes will replace it.
         bool isPrimarySilent = view is not null && _primaryReply is null;
         bool isPrimarySilentAgain = isPrimarySilent && _wasPrimarySilent;
         bool isCutOff = view is not null && IsIsolated;
@@ -172,8 +172,7 @@ internal sealed class ClusterObserver(
         PrimaryProblems? primaryProblems = null;
         if (_primaryReply is { } primary)
         {
-            // Problems is null if the node does not act as the primary, although the view names it. Its role is
-            // changing.
+            // Problems is null if the view names the node as the primary, but the node does not act in that role now.
             primaryProblems = primary.Problems ?? PrimaryProblems.Changing;
         }
 
@@ -212,7 +211,7 @@ internal sealed class ClusterObserver(
     }
 
     // Returns the in-sync masters whose stores have not replied, and a master with a restart reservation.
-    private FrozenDictionary<Guid, MissingMaster> FindMissing(MasterView? view, HashSet<Guid> liveStores)
+    private FrozenDictionary<Guid, MissingMaster> FindMissing(MasterView? view, HashSet<Guid> repliedStoreIds)
     {
         DateTimeOffset now = context.Time.GetUtcNow();
         if (view is null)
@@ -235,7 +234,7 @@ internal sealed class ClusterObserver(
 
         void AddIfMissing(string name, Guid storeId)
         {
-            if (!liveStores.Contains(storeId))
+            if (!repliedStoreIds.Contains(storeId))
             {
                 DateTimeOffset since = _missingMasters.GetValueOrDefault(storeId)?.Since ?? now;
                 missing.Add(storeId, new MissingMaster(name, since, IsInMaintenance(view, storeId)));
@@ -288,13 +287,13 @@ internal sealed class ClusterObserver(
         _refusedOlderStore = report.OlderStore;
         if (report.AwaitedMaster is null)
         {
-            // Only views from before the call count. One that appeared during the call may be the cluster's first view,
-            // which the registry stored after its reply.
+            // The reply covers only the views from before the call. A view that appeared during the call may be the
+            // cluster's first view, which the registry stored after its reply.
             _epochCoveredByRegistryReply = epochBeforeCall;
         }
         else
         {
-            // The registry waits for a master only while it restores a lost view. So any view known by now counts.
+            // The registry waits for a master only while it restores a lost view. So the reply covers every known view.
             _epochCoveredByRegistryReply = views.Newest?.Epoch ?? long.MaxValue;
         }
     }
@@ -311,7 +310,7 @@ internal sealed class ClusterObserver(
     }
 
     // Logs when the store becomes full, and when it has room again. Only the primary logs. But every node tracks the
-    // state, so that a new primary can log the end of what its predecessor logged.
+    // state, so that a new primary can log "has room" after its predecessor has logged "is full".
     private void TrackAndLogFullStore()
     {
         // If writes are refused for another reason, it is unknown whether the store is full.

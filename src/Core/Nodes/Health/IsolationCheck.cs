@@ -5,8 +5,8 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Health;
 
 /// <summary>
-/// Finds out whether this node reaches no other node. Load balancers must then send its clients elsewhere. Node
-/// scheduler only, except for <see cref="IsIsolated"/>.
+/// Finds out whether this node is <em>isolated</em>: it reaches no other node. Load balancers must then send clients to
+/// other nodes. Node scheduler only, except for <see cref="IsIsolated"/>.
 /// </summary>
 internal sealed class IsolationCheck(NodeContext context)
 {
@@ -16,22 +16,22 @@ internal sealed class IsolationCheck(NodeContext context)
     private bool _isPinging;
 
     /// <summary>
-    /// True if no other node replied in the last round of <see cref="ClusterObserver"/>, nor to the pings of all
-    /// members that followed. Thread-safe.
+    /// True if no other node replied in the last round of <see cref="ClusterObserver"/>, and a ping of all members then
+    /// got no reply either. Thread-safe.
     /// </summary>
     public bool IsIsolated => _isIsolated;
 
     /// <summary>
     /// Evaluates the replies to one round of pings by <see cref="ClusterObserver"/>. A round usually pings only the
-    /// masters. So if none has replied, all members are pinged before this node counts as isolated.
+    /// masters. So if no other node has replied, this node pings all members before it counts as isolated.
     /// </summary>
     public void OnRound(MasterView? view, IEnumerable<PingReply> replies)
     {
         bool reachesOthers = replies.Any(reply => reply.Id.Name != context.Self.Name);
         _hasReachedOthers |= reachesOthers;
 
-        // A node that has never reached another one is not isolated. The first node of a cluster must become ready,
-        // because a rolling start begins the second node only then.
+        // A node that has never reached another one does not count as isolated. Otherwise the first node of a cluster
+        // would not become ready, and a rolling start would never start the second node.
         _mayBeIsolated = !reachesOthers && _hasReachedOthers && !ServesAlone(view);
         if (!_mayBeIsolated)
         {

@@ -36,8 +36,9 @@ internal sealed class StatusReporter(
         VoterStatus[] voters = VoterReport.Merge(voterReports).Voters;
         DownNode[] down = [.. context.Settings.Down().ExceptBy(members, static node => node.Name)];
 
-        // A node gets at most one mention as absent. The status lists missing masters itself, so they get no warning as
-        // down nodes. A silent voter gets no warning if it is already listed as missing, down or unreachable.
+        // The status should name an absent node only once. ClusterStatus already lists the missing masters, so they get
+        // no warning as down nodes. A silent voter gets no warning if it is a missing master, is down, or is
+        // unreachable.
         IEnumerable<MissingMaster> missingMasters = masters?.Missing ?? [];
         string[] missingMasterNames = [.. missingMasters.Select(static master => master.Name)];
         IEnumerable<string> unreachable = members.Except(replies.Select(static reply => reply.Id.Name));
@@ -56,7 +57,7 @@ internal sealed class StatusReporter(
     }
 
     /// <summary>
-    /// Pings a node. A ping of this node bypasses the transport. Otherwise a busy process would seem unreachable to
+    /// Pings a node. A node pings itself without the transport, so that a busy process does not seem unreachable to
     /// itself.
     /// </summary>
     public async Task<PingReply?> PingAsync(string member)
@@ -74,8 +75,8 @@ internal sealed class StatusReporter(
     }
 
     /// <summary>
-    /// Answers a ping. If <paramref name="write"/> is true, first passes the newest view to the store, so that the
-    /// reply shows that the store can write.
+    /// Answers a ping. If <paramref name="write"/> is true, the store first adopts the newest view. A reply then proves
+    /// that the store can write.
     /// </summary>
     public async Task<PingReply> HandlePingAsync(bool write)
     {
@@ -196,8 +197,8 @@ internal sealed class StatusReporter(
         return warnings;
     }
 
-    // Returns the latest position that this node knows to be committed: the one that its store has applied, or the one
-    // through which its copies are complete.
+    // Returns the latest position that this node knows to be committed: the store's applied position or the copies'
+    // CompleteThrough, whichever is higher. A position counts only if it belongs to the history of the store's view.
     private LogPosition FindCommitted(StoreState state)
     {
         Guid? history = state.View?.History;
@@ -211,7 +212,7 @@ internal sealed class StatusReporter(
         return applied;
     }
 
-    // True if the number of keys in a ping reply is that of the store, and not that of the copies.
+    // True if a ping reply counts the keys in the store; false if it counts the copies.
     private bool CountsStoreInsteadOfCopies()
     {
         if (roleManager.ReadSource.IsFromStore || roleManager.Role == NodeRole.Learner)

@@ -11,8 +11,9 @@ namespace Diststore.Core.Nodes.Polling;
 /// reports how fresh the data is. A poll can wait for the next change. Node scheduler only.
 /// </summary>
 /// <remarks>
-/// A reply has changes from two sources. The node's list of recent changes is complete, and ordered by log position.
-/// Invalidations that arrived by datagram can be newer, but some may be lost. This class numbers them as they arrive.
+/// A reply has changes from two sources. <c>RoleManager.Changes</c>, the node's list of recent changes, has no gaps and
+/// is ordered by log position. Invalidations that arrived by datagram can be newer than that list, but may have gaps.
+/// This class numbers these invalidations as they arrive.
 /// </remarks>
 internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager roleManager, InvalidationPoller poller)
 {
@@ -20,8 +21,8 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     public const int MaxWaiting = 1024;
 
     /// <summary>
-    /// The number of invalidations from datagrams that are remembered. A gateway misses older ones. That is harmless,
-    /// because the list of recent changes delivers them later.
+    /// Limits the remembered invalidations from datagrams. Forgetting the oldest is harmless, because
+    /// <c>RoleManager.Changes</c> delivers the same changes later.
     /// </summary>
     public const int MaxInvalidations = 1024;
 
@@ -32,8 +33,8 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     private long _lastInvalidationNumber;
     private int _waitingPolls;
 
-    // The age of the data that this node serves; null if it serves none. The reply carries this age. That is valid on a
-    // master too: its list of recent changes has every write that was acknowledged longer ago than this age.
+    // The age of the data that this node serves; null if it serves none. A reply carries this age, and so promises that
+    // roleManager.Changes has every write that was acknowledged longer ago. This holds on masters too.
     private TimeSpan? DataAge
     {
         get
@@ -99,8 +100,8 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
 
         if ((DataAge ?? TimeSpan.MaxValue) > request.MaxAge)
         {
-            // The data is older than the gateway wants, so this node polls the primary first. The gateway's timeout for
-            // the reply is about as long as MaxAge, so this node waits only half of that. A reply with old data is
+            // The data is older than the gateway wants, so this node polls the primary first. GatewayInvalidationPoller
+            // allows roughly request.MaxAge for a reply, so this node waits only half as long. A reply with old data is
             // better than a timeout, after which the gateway would poll another node.
             TimeSpan refreshTimeout = LimitToMaxWait(request.MaxAge) / 2;
             await Task.WhenAny(poller.RefreshAsync(), Task.Delay(refreshTimeout, context.Time));
@@ -128,8 +129,8 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     private LogPosition? PositionOf(GatewayInvalidationRequest request) =>
         request.History == roleManager.Changes.History ? request.Since : null;
 
-    // The number of invalidations that have arrived by datagram since the gateway last polled this node. It is 0 if the
-    // gateway's number comes from another node or incarnation, because the numbers are then not comparable.
+    // The number of invalidations that have arrived by datagram since the gateway last polled this node. Each
+    // incarnation of a node has its own numbering, so the result is 0 if the gateway last polled another one.
     private long CountMissedInvalidations(GatewayInvalidationRequest request) =>
         request.LastInvalidation.IncarnationId == context.Self.IncarnationId
             ? _lastInvalidationNumber - request.LastInvalidation.Number

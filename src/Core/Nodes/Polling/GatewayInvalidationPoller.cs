@@ -5,9 +5,9 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Nodes.Polling;
 
 /// <summary>
-/// Keeps a gateway's copies fresh: polls a node for changes. The node holds a poll until the next change, for at most a
-/// quarter of the staleness bound. So the gateway learns of changes within milliseconds. The copies are current as of
-/// the time at which the poll was <em>sent</em>, less the age in the response.
+/// Keeps a gateway's copies fresh: polls a node for changes. The node delays its reply until the next change, for at
+/// most a quarter of the staleness bound. So the gateway learns of changes within milliseconds. The copies are current
+/// as of the time at which the poll was <em>sent</em>, minus the age of the node's data in the reply.
 /// </summary>
 /// <param name="copies">The copies.</param>
 /// <param name="stalenessBound">The maximum age of a copy.</param>
@@ -20,9 +20,10 @@ internal sealed class GatewayInvalidationPoller(
     Func<GatewayInvalidationRequest, TimeSpan, Task<GatewayInvalidationReply?>> poll
 )
 {
-    // A node may hold a poll for 1/4 of the staleness bound, and its data may be 1/3 of that bound old. Just before a
-    // reply arrives, the copies are oldest: the wait of the previous poll, the age of the node's data in its reply, and
-    // the wait of this poll. That is 1/4 + 1/3 + 1/4 = 0.83 of the bound. The rest is for the network.
+    // These divide the staleness bound. A node may delay its reply for 1/4 of the bound, and the data in the reply may
+    // be 1/3 of the bound old. The copies are oldest just before a reply arrives. Their age is then the previous poll's
+    // wait (1/4), plus the age in the previous reply (1/3), plus this poll's wait (1/4). The remaining 1/6 of the bound
+    // is for the network.
     private const int PollWaitDivisor = 4;
     private const int NodeDataAgeDivisor = 3;
 
@@ -30,7 +31,7 @@ internal sealed class GatewayInvalidationPoller(
     // one response.
     private static readonly TimeSpan PauseAfterChanges = TimeSpan.FromMilliseconds(2);
 
-    // The minimum time from any other poll to the next one. Prevents a busy loop if a node fails at once.
+    // The minimum time from a poll without changes to the next poll. Prevents a busy loop if a node fails at once.
     private static readonly TimeSpan PauseWithoutChanges = TimeSpan.FromMilliseconds(20);
 
     private static readonly TimeSpan MinReplyTimeout = TimeSpan.FromMilliseconds(100);
@@ -38,24 +39,28 @@ internal sealed class GatewayInvalidationPoller(
 
     private InvalidationNumber _lastInvalidation;
 
+    // The maximum age of the node's data. If its data is older, the node polls the primary before it replies.
+    private TimeSpan MaxNodeDataAge => stalenessBound / NodeDataAgeDivisor;
+
+    // How long the node may delay its reply while there are no changes.
     private TimeSpan PollWait =>
         stalenessBound / PollWaitDivisor < GatewayInvalidationRequest.MaxWait
             ? stalenessBound / PollWaitDivisor
             : GatewayInvalidationRequest.MaxWait;
 
-    // The time for a reply in addition to the poll's wait. It is about the MaxAge of the request, and the node relies
-    // on that when it refreshes its data before it replies.
+    // The time that a reply may take in addition to the poll's wait: MaxNodeDataAge, kept between MinReplyTimeout and
+    // MaxReplyTimeout. GatewayInvalidationFeed.HandleAsync assumes this timeout when the node has to poll the primary.
     private TimeSpan ReplyTimeout
     {
         get
         {
-            TimeSpan third = stalenessBound / NodeDataAgeDivisor;
-            if (third < MinReplyTimeout)
+            TimeSpan timeout = MaxNodeDataAge;
+            if (timeout < MinReplyTimeout)
             {
                 return MinReplyTimeout;
             }
 
-            return third > MaxReplyTimeout ? MaxReplyTimeout : third;
+            return timeout > MaxReplyTimeout ? MaxReplyTimeout : timeout;
         }
     }
 
@@ -68,11 +73,12 @@ internal sealed class GatewayInvalidationPoller(
         {
             long began = time.GetTimestamp();
 
-            // The node may hold the poll only if the last reply had all changes. Otherwise the gateway is behind.
+            // If the last reply did not have all changes, the gateway is behind, and the node must reply at once.
             GatewayInvalidationReply? reply = await PollAsync(mayWait: hasAllChanges);
             hasAllChanges = reply is { Page.IsComplete: true };
 
-            // A busy node has too many waiting polls and has answered at once, so the gateway waits here instead.
+            // IsBusy means that the node has too many waiting polls and has replied at once. The gateway then waits
+            // here.
             TimeSpan pause = reply switch
             {
                 { IsBusy: true } => PollWait,
@@ -97,7 +103,7 @@ internal sealed class GatewayInvalidationPoller(
             state.History,
             state.CompleteThrough,
             wait,
-            stalenessBound / NodeDataAgeDivisor,
+            MaxAge: MaxNodeDataAge,
             _lastInvalidation
         );
         FreshnessTimestamp sentAt = FreshnessTimestamp.Now(time);

@@ -8,15 +8,15 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Polling;
 
 /// <summary>
-/// Keeps a node current: polls the primary for changes. On the primary itself it verifies that the node still is the
-/// primary. The node is current as of the time at which the request was *sent*, less the age in the response. A primary
-/// that does not answer is reported to the <see cref="PrimaryLocator"/>. Node scheduler only.
+/// Keeps a node's data current: polls the primary for changes. The data is current as of the time at which the poll was
+/// <em>sent</em>, minus the age in the reply. A primary that does not answer is reported to the
+/// <see cref="PrimaryLocator"/>. On the primary, a poll instead verifies that the node still is the primary. Node
+/// scheduler only.
 /// </summary>
 internal sealed class InvalidationPoller
 {
-    // The period between polls is a quarter of LocalOnlyBound, which is at most the staleness bound. So three polls fit
-    // into that time, and a quarter remains for the response.
-    private const int PeriodsPerBound = 4;
+    // With four polls within a time limit, one or two lost polls do not let the limit run out.
+    private const int PollsPerTimeLimit = 4;
 
     // Pages per poll, so that a node that has fallen behind does not read pages forever.
     private const int MaxPagesPerPoll = 64;
@@ -28,8 +28,8 @@ internal sealed class InvalidationPoller
     private readonly PrimaryLocator _locator;
     private readonly SingleFlight<bool> _sharedPoll;
 
-    // The primary's timestamp in its last response. The next report on local-only entries repeats it. Another primary
-    // ignores it.
+    // The timestamp in the primary's last reply. This node sends it back in its next LocalEntriesReport. Only the
+    // primary that created a timestamp uses it.
     private PrimaryTimestamp _primaryTimestamp;
 
     public InvalidationPoller(NodeContext context, RoleManager roleManager, PrimaryLocator locator)
@@ -40,12 +40,13 @@ internal sealed class InvalidationPoller
         _sharedPoll = new SingleFlight<bool>(PollAsync);
     }
 
-    // Each poll also renews this node's report on whether it has local-only entries. That report is valid only for
-    // LocalOnlyBound, so the period depends on it and not on the staleness bound.
-    private TimeSpan Period => _context.Settings.LocalOnlyBound / PeriodsPerBound;
+    // The polls must meet two time limits. Copies may be MaxStaleness old. And each poll carries this node's report on
+    // whether it has local-only entries, which is valid for LocalOnlyBound. LocalOnlyBound is never longer than
+    // MaxStaleness, so it decides.
+    private TimeSpan Period => _context.Settings.LocalOnlyBound / PollsPerTimeLimit;
 
-    // A third of the staleness bound, within limits. The age counts from the sending, so a later response would hardly
-    // keep the node current.
+    // A third of the staleness bound, but at least MinReplyTimeout and at most Settings.ReplyTimeout. The data's age
+    // counts from the sending of the poll, so a later reply would be of little use.
     private TimeSpan ReplyTimeout
     {
         get
@@ -71,15 +72,18 @@ internal sealed class InvalidationPoller
         }
     }
 
-    /// <summary>Runs or joins a poll that begins after this call. Returns whether the node is current.</summary>
+    /// <summary>
+    /// Runs or joins a poll that begins after this call. Returns true if the poll has made the node's data current.
+    /// </summary>
     public Task<bool> RefreshAsync() => _sharedPoll.NextAsync();
 
     private async Task<bool> PollAsync()
     {
         if (_roleManager.Primary is { } primary)
         {
-            // Other nodes report their local-only entries in a poll, and the primary's reply acknowledges the report.
-            // The primary adds itself to its list of nodes with such entries, so it acknowledges its own report here.
+            // A put of a local-only entry ends sooner once the primary has acknowledged this node's report (see
+            // LocalOnlyEntries). The primary needs no report from itself, because it can look at its own entries. So it
+            // acknowledges its own report here.
             LocalEntriesReport ownReport = _roleManager.LocalEntries.CreateReport(timestamp: default);
             bool isCurrent = primary.IsReady && await primary.Verifier.VerifyAsync();
             if (isCurrent)
@@ -127,7 +131,7 @@ internal sealed class InvalidationPoller
                 _roleManager.Views.Adopt(repliedView);
             }
 
-            // The response does not count if this node's role or view has changed since the request.
+            // The reply does not count if this node's role or view has changed since the request.
             if (!_roleManager.Views.IsActiveIn(view) || _roleManager.Primary is not null)
             {
                 return false;

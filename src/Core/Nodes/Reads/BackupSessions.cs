@@ -9,8 +9,8 @@ namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
 /// Serves backups in parts. The store writes a backup into a pipe, and pauses while the pipe is full. The client reads
-/// the parts from that pipe. If the client stops reading, the backup is ended, because it holds a snapshot of the
-/// store. Node scheduler only.
+/// the parts from that pipe. An open backup holds a snapshot of the store, so a backup is ended if its client stops
+/// reading. Node scheduler only.
 /// </summary>
 internal sealed class BackupSessions(NodeContext context)
 {
@@ -35,7 +35,7 @@ internal sealed class BackupSessions(NodeContext context)
         var session = new Session(RandomIds.Create(context.Random), context.Time.GetTimestamp());
         _openSessions[session.Id] = session;
 
-        // End the backup when the node stops. Otherwise it would keep the store open.
+        // An open backup keeps the store from closing, so the backup must end when the node stops.
         session.StopRegistration = context.Stopping.UnsafeRegister(_ => End(session), state: null);
         context.RunInBackground(WriteBackupToPipeAsync(session));
         context.RunInBackground(EndWhenIdleAsync(session));
@@ -92,8 +92,7 @@ internal sealed class BackupSessions(NodeContext context)
         }
         catch (StoreFailedException e)
         {
-            // The store is damaged. The reader gets the error, and the rethrow ends this node, as after any failed
-            // read.
+            // The store is damaged. The pipe passes the error to ReadAsync. The rethrow ends this node.
             await session.Pipe.Writer.CompleteAsync(e);
             throw;
         }

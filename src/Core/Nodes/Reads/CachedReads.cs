@@ -6,8 +6,9 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
-/// Reads at a gateway. It serves fresh copies from memory; otherwise it fetches entries from a node and keeps them,
-/// unless a newer change may exist. Concurrent misses for a single key share one call. Thread-safe.
+/// Handles reads at a gateway. Serves fresh copies from memory, and fetches other entries from a node. Keeps a copy of
+/// a fetched entry, unless a newer change of the key may exist. Concurrent misses for the same key share one call.
+/// Thread-safe.
 /// </summary>
 /// <param name="copies">The copies; <see langword="null"/> if the gateway keeps none.</param>
 /// <param name="name">The gateway's name, which results carry.</param>
@@ -15,8 +16,8 @@ namespace Diststore.Core.Nodes.Reads;
 /// <param name="time">The clock.</param>
 /// <param name="fetch">Reads a key from the cluster.</param>
 /// <param name="fetchMany">
-/// Reads up to <see cref="BatchLimits.MaxRequests"/> keys from the cluster. Returns the results of the first keys, at
-/// least one.
+/// Reads up to <see cref="BatchLimits.MaxRequests"/> keys from the cluster. May return results for only the first few
+/// keys, but returns at least one.
 /// </param>
 internal sealed class CachedReads(
     LocalCache? copies,
@@ -55,14 +56,14 @@ internal sealed class CachedReads(
             return fetch(key, options);
         }
 
-        // A MaxAge at or above the staleness bound demands nothing more. It is removed, because only reads without a
-        // MaxAge can share a call to a node.
+        // A MaxAge at or above the staleness bound has no effect on freshness. It is removed, because only reads
+        // without a MaxAge can share a call to a node.
         if (options.MaxAge >= stalenessBound)
         {
             options = options with { MaxAge = null };
         }
 
-        // A strong read never uses a copy. The default result has no entry.
+        // A strong read never uses a copy. A default LookupResult is a miss.
         LookupResult found = options.IsStrong ? default : copies.Find(key);
         if (found.ToResult(options, stalenessBound, name) is { } hit)
         {
@@ -83,13 +84,13 @@ internal sealed class CachedReads(
         ReadResult[] results = FindMany(query);
         bool hasAll = results.All(static result => MultiGetResult.IsKnown(result));
 
-        // OnlyIfCached forbids a fetch. But a gateway without copies passes the option on, and the node applies it to
-        // its own data.
+        // OnlyIfCached forbids a fetch, except at a gateway that keeps no copies. Such a gateway forwards the read with
+        // the option, and the node answers only from its own data.
         bool mayFetch = copies is null || !query.Options.OnlyIfCached;
         if (!hasAll && mayFetch)
         {
-            // FillAsync may have to wait for its limiter. It then calls FindMany again, because another read may have
-            // fetched the same keys meanwhile.
+            // FillAsync calls FindMany again after it has waited for its limiter, because another read may have fetched
+            // the same keys meanwhile.
             results = await _multiGet.FillAsync(
                 query,
                 MultiGetRequest.MaxValueBytes,
@@ -133,8 +134,8 @@ internal sealed class CachedReads(
         ReadResult result = await JoinFetchAsync(key, options, out bool joinedEarlierFetch);
         if (joinedEarlierFetch && !IsReplicated(result))
         {
-            // The shared call began before this read, so its "not found" or local-only entry may be outdated. The next
-            // shared call begins after this read, so one repetition is enough.
+            // The shared fetch began before this read, so its "not found" or local-only entry may be outdated. The next
+            // shared fetch begins after this read has arrived, so one repetition is enough.
             return await JoinFetchAsync(key, options, out _);
         }
 
@@ -164,8 +165,9 @@ internal sealed class CachedReads(
         return results[0];
     }
 
-    // Fetches entries, and keeps copies if possible. Fetches a second time, with a MaxAge, if an entry is too old for
-    // this gateway. The node's staleness bound may be longer, or this gateway may already know a later change.
+    // Fetches entries, and keeps copies if possible. An entry can be too old for this gateway, if the node has a longer
+    // staleness bound or if this gateway already knows a later change. The entries are then fetched again with a
+    // MaxAge.
     private async Task<ReadResult[]> FetchAndKeepAsync(ReadOptions options, Func<ReadOptions, Task<ReadResult[]>> read)
     {
         long sentAt = time.GetTimestamp();
@@ -181,8 +183,8 @@ internal sealed class CachedReads(
         return [.. results.Select(result => KeepCopyAndAddElapsed(result, options, elapsed))];
     }
 
-    // Returns the lowest MaxAge that one of the results needs in a second fetch; null if this gateway can serve all
-    // results. Min ignores nulls.
+    // Returns the MaxAge for a second fetch: the lowest that any result needs. Returns null if no result needs a second
+    // fetch. (Enumerable.Min ignores nulls.)
     private TimeSpan? FindRequiredMaxAge(ReadResult[] results, ReadOptions options)
     {
         TimeSpan readBound = options.EffectiveBound(stalenessBound);

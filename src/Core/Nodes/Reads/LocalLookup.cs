@@ -11,8 +11,8 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
     /// <summary>Finds an entry in the copies or, on an in-sync master, in the store.</summary>
     public ValueTask<LookupResult> FindAsync(string key)
     {
-        // The read source says whether this node serves its store or its copies, and how fresh that data is. It is read
-        // before the value, because a later one could claim more freshness than the value has.
+        // ReadSource says whether this node serves its store or its copies, and how fresh that data is. ReadSource must
+        // be read before the entry. Otherwise it could describe data that is newer than the entry.
         ReadSource source = roleManager.ReadSource;
         switch (source.Kind)
         {
@@ -49,7 +49,7 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
     }
 
     /// <summary>
-    /// Returns the age of this node's entry without reading its value; <see langword="null"/> if it has none.
+    /// Returns the age of this node's entry without reading the value; <see langword="null"/> if there is no entry.
     /// </summary>
     public async ValueTask<TimeSpan?> FindAgeAsync(string key)
     {
@@ -65,8 +65,8 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
     }
 
     /// <summary>
-    /// Finds many keys in one read. Returns the results of the first keys: as many as have at most
-    /// <paramref name="maxBytes"/> bytes of entries, and at least one.
+    /// Finds many keys in one read. Returns the results in the order of the keys, as long as their entries fit into
+    /// <paramref name="maxBytes"/>. Returns at least one result.
     /// </summary>
     public async ValueTask<IReadOnlyList<LookupResult>> FindManyAsync(IReadOnlyList<string> keys, long maxBytes)
     {

@@ -4,10 +4,10 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
-/// Reads many keys (a multi-get), at a node and at a gateway. The caller looks up all keys in its own process. This
-/// class fetches the missing keys in order, as many at once as one message carries. It stops when all keys have a
-/// result, or the values fill the answer to the client. So a read holds at most one answer and the reply to one fetch
-/// in memory.
+/// Reads many keys (a multi-get), at a node and at a gateway. The caller first looks up all keys in its own process.
+/// This class then fetches the missed keys in order, as many at once as one message carries. It stops when all keys
+/// have a result, or when the values reach the size limit of the answer to the client. So a read keeps in memory at
+/// most that answer and the reply to one fetch.
 /// </summary>
 /// <param name="name">The name of this process.</param>
 /// <param name="limiter">Limits the reads in progress.</param>
@@ -21,9 +21,9 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
         new(ReadOutcome.Busy, Entry: null, name, "too many reads of many keys are waiting");
 
     /// <summary>
-    /// True if the entry expires, but this process knows only its remaining time to live and not its expiry time. That
-    /// is so for the copy of a write through this process, because the primary assigns the expiry time. A multi-get
-    /// returns that time, so it must fetch such an entry.
+    /// True if the entry expires, but this process knows only its remaining time to live and not its expiry time. A
+    /// process keeps such a copy after its own client has written the entry, because only the primary assigns expiry
+    /// times. A multi-get returns expiry times, so it must fetch such an entry.
     /// </summary>
     public static bool LacksExpiryTime(in ReadResult read) =>
         read is { RemainingTimeToLive: not null, Entry.ExpiresAt: null };
@@ -31,14 +31,17 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
     /// <summary>Completes the results of a multi-get by fetching the keys that this process lacks.</summary>
     /// <param name="query">The keys and options of the read.</param>
     /// <param name="maxValueBytes">
-    /// The limit for the total size of the values in the answer. The value that exceeds it is the last one.
+    /// Limits the total size of the values. The answer ends with the value that exceeds the limit.
     /// </param>
     /// <param name="find">
-    /// Returns the results of this process in the order of the keys, with <see cref="ReadOutcome.NotCached"/> for the
-    /// keys to fetch. Runs after the limiter has admitted the read.
+    /// Looks up the keys in this process. Returns one result for each key, with <see cref="ReadOutcome.NotCached"/> for
+    /// the keys to fetch. Runs after the limiter has admitted the read.
     /// </param>
-    /// <param name="fetch">Reads the given keys. Returns the results of the first keys, at least one.</param>
-    /// <returns>The results of the first keys, up to the limit. Only the last result can be a failure.</returns>
+    /// <param name="fetch">
+    /// Reads the given keys from another process. May return results for only the first few keys, but returns at least
+    /// one.
+    /// </param>
+    /// <returns>The results in key order, until the size limit is met. Only the last one can be a failure.</returns>
     public Task<ReadResult[]> FillAsync(
         MultiGetRequest query,
         long maxValueBytes,
@@ -65,7 +68,7 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
                 ReadResult[] fetched = await fetch([.. misses.Select(index => query.Keys[index])]);
                 foreach ((int index, ReadResult result) in misses.Zip(fetched))
                 {
-                    // The fetched result keeps the reason for which the local look-up did not suffice, if it gave one.
+                    // If the look-up in this process gave a reason for the miss, the fetched result reports it.
                     Forwarding reason = results[index].Forwarding;
                     results[index] = reason == Forwarding.None ? result : result with { Forwarding = reason };
                     fetchedEnd = index + 1;

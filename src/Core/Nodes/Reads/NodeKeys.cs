@@ -8,7 +8,7 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>Lists the keys that this node holds, replicated and local-only ones. Thread-safe.</summary>
-/// <remarks>Pages are ordered and of limited size. Each shows what the node holds at that time.</remarks>
+/// <remarks>Pages are ordered and of limited size. Each shows what the node holds when the page is read.</remarks>
 internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, LocalCache copies)
 {
     /// <summary>
@@ -27,7 +27,7 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
     // Bytes that a message adds to each key.
     private const int FramingBytes = 8;
 
-    // A scan of the copies lets other work run after this many keys, which take about 0.1 ms.
+    // A scan of the copies lets other work run after this many keys. Scanning them takes roughly 0.1 ms.
     private const int KeysPerYield = 1024;
 
     private static readonly Comparer<string> LargestFirst = Comparer<string>.Create(
@@ -58,7 +58,7 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
 
     /// <summary>
     /// Merges two ordered slices into one page, without duplicates. A slice is complete only through its
-    /// <see cref="KeySlice.End"/>, so the page stops at the smaller of the two ends. It stops earlier if it is full.
+    /// <see cref="KeySlice.End"/>, so the page stops at the smaller of the two ends. A full page stops earlier.
     /// <c>Next</c> is the key after which the next page begins; <see langword="null"/> if no keys follow.
     /// </summary>
     public static (string[] Keys, string? Next) Merge(KeySlice left, KeySlice right, int maxBytes = MaxPageBytes)
@@ -186,7 +186,7 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
         return new KeysResult(KeysOutcome.Page, keys, next, context.Settings.Name);
     }
 
-    // Leaves out the entries that have expired by the primary's clock, if this node has an estimate of it.
+    // Leaves out the entries that have expired by primaryClock. It is null if this node cannot estimate that clock.
     private async Task<KeySlice> ScanStoreAsync(string? after, DateTimeOffset? primaryClock)
     {
         HeadPage page = await context.Store.ScanHeadsAsync(

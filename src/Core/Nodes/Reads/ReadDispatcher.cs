@@ -96,8 +96,8 @@ internal sealed class ReadDispatcher(
     {
         LookupResult found = await localLookup.FindAsync(key);
 
-        // This node may hold an entry that is too old, or whose expiry it cannot judge. A poll of the primary may
-        // confirm that the entry is still current.
+        // This node may hold an entry that is too old, or may not know whether the entry has expired. A poll of the
+        // primary can settle both.
         bool needsConfirmation = ToHit(found, options: default) is null && HoldsPossiblyLiveEntry(found);
         if (needsConfirmation && await context.OnSchedulerAsync(poller.RefreshAsync))
         {
@@ -126,8 +126,8 @@ internal sealed class ReadDispatcher(
     private static bool HoldsPossiblyLiveEntry(in LookupResult found) =>
         found.Entry is not null || found.IsExpiryUnknown;
 
-    // Returns the results of the first keys, up to maxValueBytes. Only the last result can be a failure. If this node
-    // holds all keys, the read completes on the caller's thread.
+    // Returns the results in the order of the keys, until the values reach maxValueBytes. Only the last result can be a
+    // failure. If this node holds all keys, the read completes on the caller's thread.
     private async ValueTask<ReadResult[]> GetManyAsync(
         MultiGetRequest query,
         long maxValueBytes,
@@ -159,7 +159,7 @@ internal sealed class ReadDispatcher(
         {
             context.Instruments.ReadMissed();
 
-            // The miss is this read's failure, so it is the last result.
+            // With OnlyIfCached a miss is a failure, and a failure ends the results.
             return results[..(firstMiss + 1)];
         }
 
@@ -174,9 +174,9 @@ internal sealed class ReadDispatcher(
     private Task<ReadResult[]> FetchMissesAsync(MultiGetRequest query, long maxValueBytes, ReadResult[] results) =>
         multiGet.FillAsync(query, maxValueBytes, () => results, keys => readPath.GetManyAsync(keys, query.Options));
 
-    // The primary verifies that it is still the primary, and then answers from memory without the node's scheduler. All
-    // other strong reads go to ReadPath: those at other nodes, and those of a key that is not in memory or has a time
-    // to live.
+    // The fast path is for the primary, and for an entry that is in memory and has no time to live. The node verifies
+    // that it is still the primary, and then reads the entry without the node's scheduler. All other strong reads go to
+    // ReadPath.
     private async ValueTask<ReadResult> GetStrongAsync(
         string key,
         ReadOptions options,
@@ -197,8 +197,8 @@ internal sealed class ReadDispatcher(
                 bool isUsable = found.RemainingTimeToLive is null && IsReadyPrimaryIn(view);
                 if (isUsable && ToHit(found, options) is { } hit)
                 {
-                    // Forwarding.Request means that the read demanded more than the default consistency. A strong read
-                    // always reports that, even on the primary.
+                    // This read was not forwarded. But every strong read reports Forwarding.Request, which means that
+                    // the read demanded more than the default consistency.
                     return hit with { Forwarding = Forwarding.Request };
                 }
             }
@@ -211,7 +211,7 @@ internal sealed class ReadDispatcher(
         }
     }
 
-    // True if this node serves reads as the primary, and the view is still its active one.
+    // True if this node serves reads as the primary, and the given view is still the active view.
     private bool IsReadyPrimaryIn(MasterView? view) =>
         roleManager.ReadSource.Kind == ReadSourceKind.StoreAsPrimary && ReferenceEquals(roleManager.Views.Active, view);
 
@@ -258,7 +258,7 @@ internal sealed class ReadDispatcher(
             return Forwarding.Miss;
         }
 
-        // If the entry is within the staleness bound, the request itself has demanded more.
+        // An entry within the staleness bound is refused only if the request demands more than the default consistency.
         return found.Age > context.Settings.MaxStaleness ? Forwarding.Stale : Forwarding.Request;
     }
 

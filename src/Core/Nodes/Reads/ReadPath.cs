@@ -19,8 +19,8 @@ namespace Diststore.Core.Nodes.Reads;
 /// <item>Concurrent reads of a key share one <em>search</em>, which consists of the following steps.</item>
 /// <item>A node that is not an in-sync master sends a who-has query. It fetches from the first
 /// <em>holder</em>: a node that responds that it has the key.</item>
-/// <item>Without a fresh value it asks the primary, which alone can say that a key does not exist.</item>
-/// <item>For a missing key, <see cref="LocalSearch"/> looks for a local-only entry, if the read includes them.</item>
+/// <item>Without a fresh value the node asks the primary. Only the primary can say that a key does not exist.</item>
+/// <item>After "not found", <see cref="LocalSearch"/> looks for a local-only entry, if the read asks for one.</item>
 /// </list>
 /// Strong reads and reads with a minimum sequence share no search and ask no holders. They go to the primary.
 /// </remarks>
@@ -33,8 +33,8 @@ internal sealed class ReadPath(
     PeerFetcher fetcher
 )
 {
-    // If the primary does not answer a multi-get, this many of its keys are read at a time, each by an ordinary get.
-    // The number is small, because each key may have a value of the largest size.
+    // If the primary does not answer a multi-get, this many keys are read at a time, each by an ordinary get. The
+    // number is small, because each value may have the maximum size.
     private const int MaxConcurrentSingleReads = 4;
 
     private readonly LocalSearch _localSearch = new(context, locator);
@@ -44,12 +44,13 @@ internal sealed class ReadPath(
 
     private TimeSpan StalenessBound => context.Settings.MaxStaleness;
 
-    // The primary's "not found" lists the nodes that may have local-only entries. That list is valid for
-    // LocalOnlyBound. The list may be half that old when the primary replies; the other half is left for the reply's
-    // way back.
+    // The primary's "not found" lists the nodes that may have local-only entries. The list is valid until its age
+    // reaches LocalOnlyBound. Half of LocalOnlyBound is allowed at the primary, and half is left for the network.
     private TimeSpan MaxLocalOnlyListAge => context.Settings.LocalOnlyBound / 2;
 
-    /// <summary>Reads a key from other nodes. <paramref name="reason"/> is why this node could not serve it.</summary>
+    /// <summary>
+    /// Reads a key from other nodes. <paramref name="reason"/> says why this node's own data did not suffice.
+    /// </summary>
     public async Task<ReadResult> GetAsync(string key, ReadOptions options, Forwarding reason)
     {
         context.Instruments.ReadMissed();
@@ -68,8 +69,8 @@ internal sealed class ReadPath(
         result = await JoinSearchAsync(key, options, out bool joinedEarlierSearch);
         if (joinedEarlierSearch && MayHaveMissedLocalOnly(options, result))
         {
-            // The shared search began before this read, so it may have missed a local-only entry that was written or
-            // deleted in between. The next shared search begins after this read, so one repetition is enough.
+            // The shared search began before this read, so it may have missed a put or delete of a local-only entry.
+            // The next shared search begins after this read has arrived, so one repetition is enough.
             result = await JoinSearchAsync(key, options, out _);
         }
 
@@ -87,8 +88,8 @@ internal sealed class ReadPath(
     }
 
     /// <summary>
-    /// Reads many keys, and returns the results of the first keys, at least one. Asks the primary for all keys in one
-    /// call. If the primary gives no result, reads the first few keys, each by an ordinary get.
+    /// Reads many keys. May return results for only the first few keys, but returns at least one. Asks the primary for
+    /// all keys in one call. If the primary gives no result, uses an ordinary get for each of the first few keys.
     /// </summary>
     public async Task<ReadResult[]> GetManyAsync(string[] keys, ReadOptions options)
     {
@@ -102,7 +103,7 @@ internal sealed class ReadPath(
         );
         for (int i = 0; i < results.Length; i++)
         {
-            // A multi-get returns expiry times. Another node's copy may lack that time, but the primary has it.
+            // A multi-get returns expiry times. A copy may lack its expiry time, so the primary is asked.
             if (MultiGet.LacksExpiryTime(results[i]))
             {
                 results[i] = await AskPrimaryAsync(keys[i], options);
@@ -147,8 +148,8 @@ internal sealed class ReadPath(
     {
         bool includesLocalOnly = options.Scope == ReadScope.IncludingLocalOnly;
 
-        // An in-sync master holds all replicated keys, so other nodes cannot have more. If it lacks the key or its data
-        // is too old, it asks the primary.
+        // An in-sync master (IsFromStore) has all replicated keys, so it searches no holders. If it lacks the key or
+        // its data is too old, it asks the primary.
         bool searchesHolders = !roleManager.ReadSource.IsFromStore;
         WhoHasQuery? query = null;
         if (searchesHolders || includesLocalOnly)
@@ -186,7 +187,7 @@ internal sealed class ReadPath(
         }
     }
 
-    // A read that demands more freshness than the staleness bound becomes a strong read.
+    // A read whose maximum age is below the staleness bound becomes a strong read.
     private FetchRequest CreateRequestToPrimary(string key, ReadOptions options)
     {
         TimeSpan readBound = options.EffectiveBound(StalenessBound);
@@ -258,17 +259,16 @@ internal sealed class ReadPath(
         }
     }
 
-    // Ends a read that has fetched no entry. If fetched is null, no master answered, and the read fails. Otherwise it
-    // is the primary's "not found". One of the nodes that this reply lists may still hold the key as a local-only
-    // entry.
+    // Ends a read that has fetched no entry. If primaryReply is null, no master answered, and the read fails. Otherwise
+    // primaryReply is a "not found", and lists the nodes that may still have the key as a local-only entry.
     private async Task<ReadResult> ResultWithoutReplicatedEntryAsync(
-        PeerReply? fetched,
+        PeerReply? primaryReply,
         string key,
         ReadOptions options,
         WhoHasQuery? query
     )
     {
-        if (fetched is null)
+        if (primaryReply is null)
         {
             return new ReadResult(
                 ReadOutcome.Unavailable,
@@ -278,13 +278,13 @@ internal sealed class ReadPath(
             );
         }
 
-        ReadResult notFound = NotFound(fetched);
+        ReadResult notFound = NotFound(primaryReply);
         if (options.Scope != ReadScope.IncludingLocalOnly)
         {
             return notFound;
         }
 
-        LocalSearchResult search = await _localSearch.FindAsync(key, query, fetched.Reply.LocalHolders);
+        LocalSearchResult search = await _localSearch.FindAsync(key, query, primaryReply.Reply.LocalHolders);
         if (search.Entry is not null)
         {
             return new ReadResult(ReadOutcome.Found, search.Entry, Name);
@@ -302,7 +302,7 @@ internal sealed class ReadPath(
     private ReadResult NotFound(PeerReply fetched) =>
         new(ReadOutcome.NotFound, Entry: null, Name, "no node has this key", fetched.Age(context.Time));
 
-    // The entry is not kept if the read forbids it, or if the local cache refuses it.
+    // No copy is kept if the read has the option NoStore, or if the local cache refuses the entry.
     private ReadResult KeepCopyAndReturnFound(PeerReply fetched, ReadOptions options)
     {
         FetchReply reply = fetched.Reply;
@@ -325,7 +325,7 @@ internal sealed class ReadPath(
         );
     }
 
-    // True if a put or delete of a local-only entry could have changed the result. Such an entry has the version
+    // True if a put or delete of a local-only entry could have changed the result. A local-only entry has the version
     // LogPosition.Zero.
     private static bool MayHaveMissedLocalOnly(ReadOptions options, in ReadResult result)
     {
@@ -349,8 +349,8 @@ internal sealed class ReadPath(
                 PeerReply? fetched = await FetchAsync("fetch", holder, new FetchRequest(query.Key, StalenessBound));
                 if (fetched is { Reply.Status: FetchStatus.Found } && fetched.Age(context.Time) <= StalenessBound)
                 {
-                    // This node may already know a later change of the key than the holder, such as a delete by its own
-                    // client. The primary must then be asked.
+                    // The holder's entry is outdated if this node already knows a later change of the key, such as a
+                    // delete by its own client. The caller then asks the primary.
                     return roleManager.Copies.IsOutdated(fetched.Reply.Entry!) ? null : fetched;
                 }
             }
@@ -376,9 +376,9 @@ internal sealed class ReadPath(
         }
     }
 
-    // Asks the primary. If it fails, asks the secondary, unless the read is strong. If that gives no entry either and
-    // the read has a who-has query, sends the query once more, to all nodes. Repeats the calls to the masters for a
-    // limited time, and then returns null.
+    // Asks the primary. If the primary fails and the read is not strong, asks the secondary. If there is still no entry
+    // and query is not null, sends that who-has query once more, to all nodes. Repeats the calls to the masters until
+    // locator.Timeout, and then returns null.
     private Task<PeerReply?> FetchFromPrimaryAsync(FetchRequest request, WhoHasQuery? query = null)
     {
         return locator.CallPrimaryAsync<PeerReply>(TryOnceAsync);
@@ -419,8 +419,8 @@ internal sealed class ReadPath(
         }
     }
 
-    // True if the reply is a "not found" whose list of nodes with local-only entries is too old. A new primary may know
-    // further such nodes by now, so the read must ask again.
+    // True if the reply is a "not found" whose list of nodes with local-only entries is too old. Further nodes may have
+    // such entries by now, so the read must ask again.
     private bool HasOutdatedLocalOnlyList(FetchRequest request, PeerReply fetched) =>
         request.IncludesLocalHolders
         && fetched.Reply.Entry is null
@@ -438,7 +438,7 @@ internal sealed class ReadPath(
         return fetched is { Reply.Status: FetchStatus.Found } ? fetched : null;
     }
 
-    // Fetches from one node. If the request is traced, the call gets a span of this name.
+    // Fetches from one node. If the request is traced, the call gets a span named spanName.
     private Task<PeerReply?> FetchAsync(string spanName, string node, FetchRequest request)
     {
         Activity? span = RequestTrace.Start(spanName, node);

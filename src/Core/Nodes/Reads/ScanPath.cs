@@ -34,8 +34,8 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
     /// <summary>Reads a page of the change feed. Stops trying when the caller cancels.</summary>
     public async Task<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken)
     {
-        // HistoryBound is the latest log position that the watcher has seen. If its epoch is above that of this node's
-        // view, the view is outdated, and the locator reads a newer one first.
+        // HistoryBound is the latest log position that the watcher has seen. If this node's view has a lower epoch, the
+        // view is outdated, and the locator first reads the registry's view.
         WatchReply? reply = await locator.CallPrimaryAsync<WatchReply>(
             view => WatchOnceAsync(view, query),
             minEpoch: query.Since.HistoryBound.Epoch,

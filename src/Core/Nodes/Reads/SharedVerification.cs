@@ -11,14 +11,15 @@ internal sealed class SharedVerification(NodeContext context, RoleManager roleMa
     private const ConfigureAwaitOptions IgnoreFailure =
         ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext;
 
-    // The verification that callers can still join, because it has not begun. Any thread, with atomic operations.
+    // The verification that has not begun yet, so that callers can still join it. Any thread may access this field,
+    // with atomic operations.
     private TaskCompletionSource<bool>? _nextVerification;
     private Task _runningVerification = Task.CompletedTask; // node scheduler only
 
     /// <summary>
-    /// Returns whether this node was still the primary at some moment after this call. If the verification throws, as
-    /// it does when the node ends, the result is false. The read then continues in <see cref="ReadPath"/>, which gives
-    /// its caller the error.
+    /// Returns whether this node was still the primary at some moment after this call. If the verification throws, for
+    /// instance because the node stops, the result is false. <see cref="ReadDispatcher"/> then passes the read to
+    /// <see cref="ReadPath"/>.
     /// </summary>
     public Task<bool> VerifyPrimaryAsync()
     {
@@ -40,7 +41,7 @@ internal sealed class SharedVerification(NodeContext context, RoleManager roleMa
 
     private async Task<bool> RunVerificationAsync(TaskCompletionSource<bool> result)
     {
-        // Waits for the previous verification. Until it ends, further callers join this one.
+        // Waits for the previous verification. Meanwhile further callers share result, through _nextVerification.
         await _runningVerification.ConfigureAwait(IgnoreFailure);
 
         // This verification begins now, so it proves nothing for a caller that arrives later. Such a caller must create

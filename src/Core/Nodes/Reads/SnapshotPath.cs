@@ -8,8 +8,8 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
-/// Handles strong reads of many keys. Their entries are a <em>snapshot</em>: they all come from one state of the
-/// primary. A snapshot that exceeds one message is fetched from the primary in <em>parts</em>. Node scheduler only.
+/// Handles strong reads of many keys. The entries of such a read are a <em>snapshot</em>: they all come from one state
+/// of the primary. A snapshot that exceeds one message is fetched in <em>parts</em>. Node scheduler only.
 /// </summary>
 internal sealed class SnapshotPath(
     NodeContext context,
@@ -25,7 +25,9 @@ internal sealed class SnapshotPath(
     public Task<MultiGetResult> ReadAsync(MultiGetRequest query) =>
         limiter.RunAsync(() => ReadAllPartsAsync(query), () => MultiGetResult.Failed(MultiGet.TooManyWaiting(Name)));
 
-    /// <summary>Reads a snapshot for a gateway, and returns its first part. The gateway fetches the others.</summary>
+    /// <summary>
+    /// Reads a snapshot for a gateway, and returns the first part. The gateway fetches the remaining parts itself.
+    /// </summary>
     public async Task<SnapshotReply> BeginAsync(MultiGetRequest query)
     {
         SnapshotReply? reply = await AskPrimaryAsync(query, readHere: snapshots.ReadFirstPartAsync);

@@ -8,14 +8,14 @@ namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
 /// Reads <em>snapshots</em>: the entries of many keys from one state of this primary. A snapshot is sent in
-/// <em>parts</em> of one message each. The parts after the first are held in memory until the caller has fetched them,
-/// or stops asking. Node scheduler only.
+/// <em>parts</em> of one message each. The parts after the first stay in memory until the caller has fetched them, or
+/// until <see cref="IdleLimit"/> has passed. Node scheduler only.
 /// </summary>
 internal sealed class SnapshotSessions(NodeContext context, RoleManager roleManager)
 {
     /// <summary>
-    /// Limits the snapshots that are read at once. Each takes as much memory as the answer to one multi-get, or as one
-    /// value if that is larger.
+    /// Limits the snapshots that are being read from the store at the same time. Each needs memory for the answer to
+    /// one multi-get.
     /// </summary>
     public const int MaxReading = 16;
 
@@ -25,7 +25,7 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
     public const int MaxWaiting = 1024;
 
     /// <summary>
-    /// Limits the snapshots whose remaining parts are held. At this number, a read that needs more than one part is
+    /// Limits the snapshots whose remaining parts stay in memory. Further reads that need more than one part are
     /// refused.
     /// </summary>
     public const int MaxHeld = 16;
@@ -38,7 +38,7 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
         context.Time
     );
 
-    // The remaining parts are held this long after the last request for one. A caller that waits longer has given up.
+    // The remaining parts are dropped if the caller has not asked for a part for this long.
     private TimeSpan IdleLimit => 4 * context.Settings.ReplyTimeout;
 
     /// <summary>Reads a complete snapshot, for a read on this node.</summary>
@@ -122,8 +122,8 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
         return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, context.Settings.Name, roleManager.Views.Newest);
     }
 
-    // Takes the id and not the snapshot. Otherwise this method would keep the entries in memory while it waits, even
-    // after the last part was fetched.
+    // The parameter is an id, because a reference to the HeldSnapshot would keep its entries in memory during the
+    // delay, even after the last part was fetched.
     private async Task RemoveWhenIdleAsync(Guid id)
     {
         while (_held.ContainsKey(id))

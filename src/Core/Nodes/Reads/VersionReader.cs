@@ -13,8 +13,8 @@ namespace Diststore.Core.Nodes.Reads;
 internal sealed class VersionReader(NodeContext context, LocalCache copies)
 {
     /// <summary>
-    /// Returns the wanted entries in their order; <see langword="null"/> for one that this node lacks. Stops early when
-    /// the entries fill one message, but returns at least one element.
+    /// Returns the wanted entries in the same order, with <see langword="null"/> for each entry that this node lacks.
+    /// Stops early when the entries fill one message, but returns at least one element.
     /// </summary>
     public async Task<Entry?[]> ReadAsync(KeyVersion[] wanted)
     {

@@ -9,9 +9,9 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Repair;
 
 /// <summary>
-/// Repairs a damaged store that this node has quarantined, if no intact master is left. So two masters can repair each
-/// other if different parts of their disks are damaged. The node then restarts with the repaired store. Node scheduler
-/// only.
+/// If no intact master is left, repairs a damaged store that this node has quarantined, with entries of the other
+/// nodes. So two masters can repair each other if different parts of their disks are damaged. This node then restarts
+/// with the repaired store. Node scheduler only.
 /// </summary>
 internal sealed class MutualRepair(
     NodeContext context,
@@ -22,7 +22,8 @@ internal sealed class MutualRepair(
 {
     private static readonly TimeSpan CheckPeriod = TimeSpan.FromSeconds(1);
 
-    // A repair begins only after no intact master was seen for this time. If one appears, this node syncs from it.
+    // How long this node waits for an intact master to appear, before it begins a repair. With such a master, a normal
+    // sync replaces the repair.
     private static readonly TimeSpan IntactMasterWait = TimeSpan.FromSeconds(5);
 
     // The pause after an error of this node's disk. It is long, because each attempt reads all of the store.
@@ -66,7 +67,7 @@ internal sealed class MutualRepair(
             return false;
         }
 
-        // The only node of a cluster knows no view after its restart, because only the damaged store has the view.
+        // In a cluster of one node, only the damaged store has the view. So the node knows no view after its restart.
         if (views.Newest is not { } view)
         {
             return true;
@@ -81,8 +82,8 @@ internal sealed class MutualRepair(
         return view.InSyncSet.Any(master => master.StoreId == store.StoreId);
     }
 
-    // Returns the names of all nodes, this one first. Returns null if no repair should begin: a node is an intact
-    // master, or does not answer and could be one.
+    // Returns the names of all nodes, this one first. Returns null if no repair should begin, because an intact master
+    // exists, or because a node does not answer and could be an intact master.
     private async Task<string[]?> FindNodesToAskAsync(QuarantinedStore damaged)
     {
         PingReply?[] replies = await context.PingOthersAsync();
@@ -95,12 +96,12 @@ internal sealed class MutualRepair(
         return [context.Self.Name, .. others];
     }
 
-    // An in-sync master counts as intact, unless its disk was reset to an older state, for instance from a disk
-    // snapshot. Its log then ends before the position that the damaged store had applied.
+    // An in-sync master counts as intact if its log reaches the position that the damaged store had applied. The log is
+    // shorter if the master's disk was reset to an older state, for instance from a disk snapshot.
     private bool HasIntactMaster(QuarantinedStore damaged, PingReply?[] replies)
     {
-        // The registry has refused an in-sync store that lacks acknowledged writes. The comparison below would miss
-        // that if the applied position of the damaged store cannot be read.
+        // StoreIsOlder means that the registry has found that the in-sync store lacks acknowledged writes. This check
+        // is needed because damaged.Applied may be unreadable.
         if (observer.LatestAvailability.Refusal == WriteRefusal.StoreIsOlder)
         {
             return false;
@@ -124,7 +125,7 @@ internal sealed class MutualRepair(
         );
         while (await Task.WhenAny(repair, Task.Delay(CheckPeriod, context.Time)) != repair)
         {
-            // An intact master may come back. Then this node syncs from it.
+            // If an intact master has come back, a normal sync replaces the repair.
             if (HasIntactMaster(damaged, await context.PingOthersAsync()))
             {
                 stopRepair.Cancel();
@@ -134,8 +135,8 @@ internal sealed class MutualRepair(
 
         try
         {
-            // If the repaired store is to be used, it replaces the node's store at the next start. So the node must
-            // restart, and context.Fail causes that.
+            // needsRestart is the task's IsUsed: the repaired store replaces the node's store at the next start.
+            // context.Fail causes the restart.
             (RepairAttempt attempt, bool needsRestart) = await repair;
             if (attempt.IsComplete)
             {

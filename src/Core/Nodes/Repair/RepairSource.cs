@@ -7,8 +7,8 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Repair;
 
 /// <summary>
-/// Asks this node and the others for the entries that a damaged store lacks. Create it on the node's scheduler: it
-/// remembers the current scheduler and runs all its work there, so any thread may call it.
+/// Asks this node and the others for the entries that a damaged store lacks. The constructor must run on the node's
+/// scheduler. The methods switch to that scheduler, so any thread may call them.
 /// </summary>
 /// <param name="context">The node's services.</param>
 /// <param name="versions">Finds entries on this node.</param>
@@ -58,9 +58,9 @@ internal sealed class RepairSource(
         return AskAsync(node, peer => peer.ReadVersionsAsync(wanted));
     }
 
-    // Asks one node after the other for the versions that are still missing. If a node's reply is full, it covers only
-    // the first of the versions that were asked for. The result is then cut before the first version that the reply
-    // left out, because a null there would claim that no node has it.
+    // Asks one node after the other for the versions that are still missing. A null in the result means that no node
+    // has the version. A reply has a size limit, so a node may answer only the first few versions. The result then ends
+    // before the first unanswered version.
     private async Task<IReadOnlyList<Entry?>> SearchAsync(IReadOnlyList<KeyVersion> wanted)
     {
         var found = new List<Entry?>(new Entry?[wanted.Count]);
@@ -89,7 +89,7 @@ internal sealed class RepairSource(
         return found;
     }
 
-    // Retries until the node answers or leaves the cluster. That node may have to open a damaged store first, which can
+    // Retries until the called node answers or leaves the cluster. It may have to open a damaged store first, which can
     // take long.
     private async Task<T> AskAsync<T>(string node, Func<IPeer, Task<T>> call)
         where T : class

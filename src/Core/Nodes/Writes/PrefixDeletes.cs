@@ -12,8 +12,8 @@ namespace Diststore.Core.Nodes.Writes;
 
 /// <summary>Deletes keys by prefix, page by page through the primary. Node scheduler only.</summary>
 /// <remarks>
-/// Stops when all keys are gone, at the request's limit, or when its time is over. Deleting a key twice is
-/// harmless, so a failed page is retried.
+/// A request ends when all keys are gone, when it has deleted as many keys as it may, or when its time is over.
+/// Deleting a key twice is harmless, so a page is sent again if the called node is no longer the primary.
 /// </remarks>
 internal sealed class PrefixDeletes(
     NodeContext context,
@@ -26,8 +26,8 @@ internal sealed class PrefixDeletes(
 {
     private string Name => context.Settings.Name;
 
-    // If a request has deleted any keys, it ends after this time and reports that more keys remain. The client
-    // continues with another request. A request that has deleted nothing yet goes on until answerTimeout.
+    // A request that has deleted some keys ends this long after its start, and reports that more keys remain. The
+    // client continues with another request. A request that has deleted nothing yet goes on until answerTimeout.
     private TimeSpan TimeoutAfterProgress => 2 * context.Settings.ReplyTimeout;
 
     public async Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request)
@@ -36,8 +36,8 @@ internal sealed class PrefixDeletes(
         long deletedCount = 0;
         string? resumeAfterKey = null;
 
-        // In the pages so far, every entry with a version up to this position is deleted. Later pages report later
-        // positions, which do not hold for the earlier pages. So the position of the first page stays.
+        // All entries with a version up to this position are deleted. It is the first page's position: later pages
+        // report higher ones, but meanwhile a key of the first page may have been written again.
         LogPosition? deletedThrough = null;
         LogPosition lastDeletePosition = default; // the log position that includes all deletes so far
         while (true)
@@ -45,8 +45,7 @@ internal sealed class PrefixDeletes(
             PrefixDeleteReply? reply = await DeletePageAsync();
             if (reply is { Status: WriteOutcome.Busy } && deletedCount > 0 && deletedThrough is not null)
             {
-                // The earlier pages are done, and the primary has refused this one. Report success, and that keys
-                // remain.
+                // The earlier pages are done, but this page was refused. Report success, and that keys remain.
                 break;
             }
 
@@ -106,7 +105,7 @@ internal sealed class PrefixDeletes(
 
             if (reply.Status != WriteOutcome.Done)
             {
-                // Count the keys that the attempt deleted before it failed. The loop above counts only completed pages.
+                // A failed page may have deleted some keys. The while loop counts only the keys of completed pages.
                 deletedCount += reply.Deleted;
             }
 
@@ -119,9 +118,9 @@ internal sealed class PrefixDeletes(
         }
     }
 
-    // A read on this node must not show the deleted keys again. A poll of the primary drops their copies, and costs one
-    // call that other requests share. OnDeletedAsync searches all copies for the prefix only if the poll did not reach
-    // lastDeletePosition, because that search keeps the scheduler busy.
+    // A read on this node must not show the deleted keys again. A poll of the primary usually drops their copies, and
+    // is cheap. Only if the poll did not reach lastDeletePosition does OnDeletedAsync search all copies for the prefix,
+    // which keeps the scheduler busy.
     private async Task<PrefixDeleteResult> DropCopiesAndReportDoneAsync(
         DeletedKeys deletedKeys,
         long deletedCount,
@@ -133,7 +132,7 @@ internal sealed class PrefixDeletes(
         return new PrefixDeleteResult(
             WriteOutcome.Done,
             deletedCount,
-            HasMore: deletedKeys.Through is not null,
+            HasMore: deletedKeys.Through is not null, // a range without a last key covers the whole prefix
             Name,
             DeletedRange: deletedKeys,
             Last: lastDeletePosition
@@ -167,7 +166,7 @@ internal sealed class PrefixDeletes(
     // Returns null if the outcome is unknown.
     private async Task<PrefixDeleteReply?> SendAsync(MasterView view, PrefixDeleteRequest request)
     {
-        // This node may know that it is the primary before it has taken that role. It would then refuse its own call.
+        // The view may name this node as the primary before the node has taken the role. It would refuse its own call.
         if (view.Primary == context.Self)
         {
             await roleManager.Views.AdoptAndWaitAsync(view);

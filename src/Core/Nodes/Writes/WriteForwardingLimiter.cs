@@ -4,15 +4,14 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Nodes.Writes;
 
 /// <summary>
-/// Limits the total size of the writes that are being forwarded to another node. They share a connection with the
-/// replication between the masters, which must not wait behind hundreds of megabytes. Long writes, those above
-/// <see cref="Write.LongWriteBytes"/>, have their own limit, so that they do not delay short ones. Thread-safe.
+/// Limits the total size of the writes that are being forwarded to another node. These writes share a connection with
+/// replication, and replication must not wait behind hundreds of megabytes. Writes above
+/// <see cref="Write.LongWriteBytes"/> are <em>long</em>. They have their own limit, so that they do not delay short
+/// writes. Thread-safe.
 /// </summary>
 /// <param name="timeout">The maximum wait of a write.</param>
 /// <param name="time">The clock.</param>
-/// <param name="options">
-/// The options of the tasks on which writes wait. They decide where a waiting write continues.
-/// </param>
+/// <param name="options">Decides on which thread a write continues after it has waited.</param>
 public sealed class WriteForwardingLimiter(
     TimeSpan timeout,
     TimeProvider time,

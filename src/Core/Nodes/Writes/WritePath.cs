@@ -14,13 +14,13 @@ namespace Diststore.Core.Nodes.Writes;
 /// <remarks>
 /// One write takes these steps:
 /// <list type="number">
-/// <item>This class finds the primary and sends the transaction to it.</item>
-/// <item>The primary adds it to its <see cref="WriteQueue"/>.</item>
-/// <item><see cref="WriteLoop"/> takes a batch from the queue, and <see cref="BatchPlanner"/> reads the state of its
-/// keys.</item>
+/// <item>This class finds the primary and sends it the write.</item>
+/// <item>The primary adds the write to its <see cref="WriteQueue"/>.</item>
+/// <item><see cref="WriteLoop"/> takes a batch from the queue, and <see cref="BatchPlanner"/> reads the state of the
+/// batch's keys.</item>
 /// <item><see cref="BatchBuilder"/> evaluates each write against that state and assigns versions.</item>
 /// <item>The loop persists the batch, while <see cref="PeerLink"/> sends it to the other master.</item>
-/// <item>When all required masters have persisted it, the loop applies the batch and acknowledges the write.</item>
+/// <item>When the batch is committed, the loop applies it and acknowledges the write.</item>
 /// </list>
 /// </remarks>
 internal sealed class WritePath(
@@ -44,8 +44,8 @@ internal sealed class WritePath(
     /// </summary>
     /// <param name="transaction">The transaction.</param>
     /// <param name="clientGone">
-    /// Cancelled when the client no longer waits. It stops further attempts, and lets the primary drop the write.
-    /// Otherwise the write could overwrite a later one of that client.
+    /// Cancelled when the client no longer waits. There are then no further attempts, and the primary may drop the
+    /// write. Otherwise this write could overwrite a later write of the same client.
     /// </param>
     public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken clientGone = default)
     {
@@ -109,12 +109,13 @@ internal sealed class WritePath(
                 );
             }
 
-            // The new primary must be of the same history. Otherwise it may lack the idempotency record.
+            // A new primary counts only if it has the same history. In another history the idempotency record may be
+            // lost.
             bool hasNewPrimary = reply.View?.History == view.History && reply.View.Primary != view.Primary;
             if (reply.Status == WriteOutcome.Unknown && transaction.IdempotencyToken is not null && hasNewPrimary)
             {
-                // The token's position is a committed position from before the first attempt. Every primary refuses a
-                // token without one as outdated, so such an attempt was certainly not done.
+                // Every primary refuses an idempotency token without a Position as outdated. So an attempt with such a
+                // token was certainly not done, even though its reply is missing.
                 earlierUnknownReply = transaction.IdempotencyToken.Position is null ? null : reply;
                 return PrimaryAttempt<WriteReply>.Failed(reply.View);
             }
@@ -123,7 +124,8 @@ internal sealed class WritePath(
         }
     }
 
-    // Returns null if the outcome is unknown. Limits forwarded writes, which share a connection with replication.
+    // Returns null if the outcome is unknown. A write for another node waits for _limiter, because forwarded writes
+    // share a connection with replication.
     private async Task<WriteReply?> SendAsync(MasterView view, WriteRequest request, CancellationToken clientGone)
     {
         if (view.Primary == context.Self)
@@ -139,9 +141,9 @@ internal sealed class WritePath(
 
         try
         {
-            // The primary may have been replaced while this write waited for the limiter. Calls to a primary are
-            // cancelled at the moment of its replacement. A call that begins later would wait for its whole timeout if
-            // the former primary hangs.
+            // The primary may have been replaced while this write waited for the limiter. A replacement cancels only
+            // the calls that have already begun. So if the former primary hangs, a call that begins now would wait for
+            // its whole timeout.
             if (roleManager.Views.Newest?.Primary != view.Primary)
             {
                 return new WriteReply(WriteOutcome.NotPrimary, Version: default, roleManager.Views.Newest);
@@ -188,7 +190,7 @@ internal sealed class WritePath(
         }
         catch (Exception e)
         {
-            // This includes the cancellation when this node stops or the primary is replaced: the write may be done.
+            // The write may be done. The call also ends here if this node stops or the primary is replaced.
             context.Log.CallFailed(view.Primary.Name, e.Message);
             return null;
         }
@@ -220,9 +222,9 @@ internal sealed class WritePath(
         roleManager.Copies.OnWritten(transaction, result, context.Time.GetElapsedTime(sentAt));
         if (result.IsAcknowledged && roleManager.Role == NodeRole.Secondary)
         {
-            // The secondary serves reads from its store, so it must apply the write before the client reads again. But
-            // the write is done, even if this node's store now fails or hangs. So the client waits only for a limited
-            // time, and gets no error. The store reports its own failure to the node.
+            // The secondary serves reads from its store, so the store must apply the write before the client reads
+            // again. If the store now fails or hangs, the write is still done. So the wait has a timeout, and ignores
+            // errors. FailureReportingStore reports a failure of the store to the node.
             Task applied = roleManager.Replication.OnAcknowledgedAsync(result.Version);
             await applied
                 .WaitAsync(context.Settings.ReplyTimeout, context.Time, context.Stopping)

@@ -39,9 +39,9 @@ internal sealed record ChangeScan(
             return known.Value;
         }
 
-        // The log no longer knows the epoch of Through. That happens only while a new watcher reads old changes from
-        // the start of the feed. The newest epoch that the watcher has seen is used instead. It may be too low, which
-        // is harmless, because all positions that follow are higher.
+        // The log no longer knows the epoch of Through. This happens only while a new watcher reads old changes from
+        // the start of the feed. Use the newest epoch that the watcher has seen instead. That epoch may be too low, but
+        // all positions that follow are still higher than the result.
         LogPosition last = from;
         if (Heads is { Length: > 0 })
         {
@@ -58,8 +58,9 @@ internal sealed record ChangeScan(
 
 /// <summary>Reads changes for the watchers of the primary. Node scheduler only.</summary>
 /// <remarks>
-/// Without a filter, watchers get pages of entries. With one, the change index finds the matching keys, and only their
-/// entries are read. Concurrent requests for the same changes share one read.
+/// For a watcher without a filter, a page of entries is read directly. For a watcher with a filter, the change index is
+/// scanned for matching keys, and only the entries of those keys are read. Concurrent requests for the same changes
+/// share one read.
 /// </remarks>
 internal sealed class ChangeReader
 {
@@ -70,15 +71,18 @@ internal sealed class ChangeReader
     public const int MaxScans = 2;
 
     /// <summary>
-    /// The maximum number of reads that wait because <see cref="MaxReads"/> others are running. As many scans may wait
-    /// because <see cref="MaxScans"/> others are running.
+    /// The maximum length of each of two queues: the reads of entries that wait to start, and the scans of the change
+    /// index that wait to start. As many scans may wait because <see cref="MaxScans"/> others are running.
     /// </summary>
     public const int MaxWaiting = 1024;
 
     /// <summary>The maximum number of rows in one scan of the change index.</summary>
     public const int MaxRows = 4096;
 
-    /// <summary>The maximum number of values that one scan reads. Their sizes are unknown before the read.</summary>
+    /// <summary>
+    /// The maximum number of values that one filtered scan reads. The number is limited, because the change index does
+    /// not tell the sizes of the values.
+    /// </summary>
     public const int MaxValuesPerScan = 256;
 
     private readonly NodeContext _context;
@@ -92,7 +96,7 @@ internal sealed class ChangeReader
 
     public ChangeReader(NodeContext context)
     {
-        // A filtered scan may wait twice: for a slot to scan the index, and then for one to read the entries. Both
+        // A filtered scan may wait twice: for a slot to scan the index, and then for a slot to read the entries. Both
         // waits together must stay below ReplyTimeout, so that the calling node gets a reply before it gives up.
         _context = context;
         TimeSpan replyTimeout = context.Settings.ReplyTimeout;
@@ -102,8 +106,8 @@ internal sealed class ChangeReader
 
     /// <summary>
     /// Scans the changes after a sequence. Returns <see langword="null"/> if too many reads or scans are running, and
-    /// none ended in time. A caller may get the result of an equal scan that began before its call. It misses nothing:
-    /// changes since then lie after the end of that result, so its next scan finds them.
+    /// none ended in time. A caller may get the result of an equal scan that began before its call. The caller misses
+    /// no change: newer changes lie after <see cref="ChangeScan.Through"/>, so the caller's next scan finds them.
     /// </summary>
     public Task<ChangeScan?> ScanAsync(long since, ChangeFilter filter)
     {
@@ -189,14 +193,14 @@ internal sealed class ChangeReader
         IReadOnlyList<Entry?> entries = read.Entries;
         (Entry[] matches, LaterChanges laterChanges) = SelectUnchanged(found, entries, static entry => entry.Version);
 
-        // If only some of the matches were read, the scan ends at the last of these.
+        // If only some of the matches were read, the scan ends at the last match that was read.
         long through = entries.Count < found.Count ? found[entries.Count - 1].Sequence : page.Through;
         return CreateScan(page, matches, heads: null, laterChanges, through);
     }
 
-    // Returns the entries that still have the version that the index showed. They are read after the index, so a key
-    // may have changed again. It is omitted, because a later page has its newer change. If an entry is missing
-    // altogether, the key was deleted and its tombstone was purged.
+    // Returns the entries that still have the version that the index showed. The entries were read after the index, so
+    // a key may have changed again. Such a key is omitted, because a later page has its newer change. If an entry is
+    // missing altogether, the key was deleted and its tombstone was purged.
     private static (T[] Unchanged, LaterChanges Later) SelectUnchanged<T>(
         IReadOnlyList<IndexedChange> found,
         IReadOnlyList<T?> read,
@@ -246,8 +250,10 @@ internal sealed class ChangeReader
             Math.Max(page.CompactedThrough, later.PurgedThrough)
         );
 
-    /// <summary>Changes that the reads have seen after the scan of the index.</summary>
-    /// <param name="Latest">The latest version among them.</param>
-    /// <param name="PurgedThrough">The sequence of the latest tombstone that was purged.</param>
+    /// <summary>Changes that happened between the scan of the index and the read of the entries.</summary>
+    /// <param name="Latest">The highest version of a key that has changed again.</param>
+    /// <param name="PurgedThrough">
+    /// The highest sequence in the index whose key has no row any more, because its tombstone was purged.
+    /// </param>
     private readonly record struct LaterChanges(LogPosition Latest, long PurgedThrough);
 }

@@ -5,9 +5,9 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Replication.ChangeFeed;
 
 /// <summary>
-/// Searches a page of the change index, which lists changed keys in log order, for watchers with different filters. The
-/// first search for a key or prefix goes through all rows. The second sorts the rows by key, and from then on each uses
-/// binary search. Not thread-safe.
+/// Finds the rows that match a watcher's filter in one page of the change index. That index lists changed keys in log
+/// order. Several watchers can search one page. The first search for a key or prefix checks all rows. The second search
+/// sorts the rows by key, so that it and all later searches can use binary search. Not thread-safe.
 /// </summary>
 internal sealed class IndexPageSearch(ChangeIndexPage page)
 {

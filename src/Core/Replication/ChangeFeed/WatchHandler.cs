@@ -9,7 +9,7 @@ namespace Diststore.Core.Replication.ChangeFeed;
 /// <summary>Serves the change feed on the primary. Node scheduler only.</summary>
 /// <remarks>
 /// There may be many watchers, with different positions and filters; <see cref="ChangeReader"/> lets them share reads.
-/// A scan without matches does not end a request that may still wait. The next scan continues where it ended.
+/// If a scan finds no match and the request's waiting time is not over, another scan continues at the end of the first.
 /// </remarks>
 internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
 {
@@ -24,8 +24,8 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
     private Task _pause = Task.CompletedTask; // the current pause
 
     /// <summary>
-    /// Returns the latest applied change after a position for each key that matches the filter. Committed changes are
-    /// never rolled back, so the primary need not be verified.
+    /// Returns the latest change of each key that matches the filter and has changed after the resume token. Committed
+    /// changes are never rolled back, so the primary need not be verified.
     /// </summary>
     public async Task<WatchReply> WatchAsync(ChangesQuery query)
     {
@@ -50,7 +50,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
 
         TimeSpan wait = query.Wait < ChangesQuery.MaxWait ? query.Wait : ChangesQuery.MaxWait;
         long started = context.Time.GetTimestamp();
-        ResumeToken token = query.Since; // everything up to here was scanned without a match
+        ResumeToken token = query.Since; // the log up to this resume token was scanned without a match
         while (true)
         {
             WatchReply reply = await ScanAsync(token, query.Filter, GetRemaining);
@@ -67,8 +67,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
 
             token = page.TokenAt(page.Through);
 
-            // The scan has reached the end of the log. Otherwise more changes are waiting, and the next scan starts at
-            // once.
+            // Pause only if the scan has reached the end of the log. Otherwise the next scan starts at once.
             if (token.Position.Sequence >= page.ReadAt.Sequence)
             {
                 await PauseAsync();
@@ -78,14 +77,14 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         TimeSpan GetRemaining() => wait - context.Time.GetElapsedTime(started);
     }
 
-    /// <summary>Waits until more is applied or the role ends. Returns false after the timeout.</summary>
+    /// <summary>Waits until a batch is applied or the role ends. Returns false after the timeout.</summary>
     public Task<bool> WaitForChangeAsync(TimeSpan wait) =>
         _appliedOrEnded.WaitAsync(wait, context.Time, context.Stopping);
 
-    /// <summary>Wakes all waiting requests, because more is applied or the role has ended.</summary>
+    /// <summary>Wakes all waiting requests, because a batch was applied or the role has ended.</summary>
     public void Wake() => _appliedOrEnded.NotifyAll();
 
-    // The reply to a watcher that cannot resume from its token, and has to start again.
+    // The reply to a watcher that cannot resume from its resume token, and has to start again.
     private static WatchReply Gone => new(Page: null, IsGone: true, View: null);
 
     private async Task<WatchReply> ScanAsync(ResumeToken since, ChangeFilter filter, Func<TimeSpan> getRemaining)
@@ -115,7 +114,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
             return Page(EmptyPage(since));
         }
 
-        // The role may end during the scan, and another history may begin.
+        // HasEnded is checked after the scan, because the role may end during it, and another history may begin.
         ChangeScan? scan = await _reader.ScanAsync(since.Position.Sequence, filter);
         if (primary.HasEnded)
         {
@@ -132,13 +131,13 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         return mayMissTombstones ? Gone : Page(ResultOf(scan, since));
     }
 
-    // True if the watcher cannot resume from its token: it has seen a position that is not in this log, or tombstones
-    // that it needs were purged. HistoryBound is the latest position that it has seen. It needs all tombstones after
-    // CompactionBound.
+    // True if the watcher cannot continue from its resume token, for one of two reasons. Either since.HistoryBound, the
+    // latest position that the watcher has seen, is not in this log. Or tombstones after since.CompactionBound were
+    // purged.
     private bool IsGone(ResumeToken since, StoreState state)
     {
-        // This log has another epoch at the sequence of the watcher's position. If that position is also the
-        // HistoryBound, the checks further down cover it.
+        // The watcher followed another log if this log has a different epoch at the sequence of since.Position. If
+        // since.Position equals since.HistoryBound, the checks of HistoryBound below find that out instead.
         bool isOfAnotherLog =
             since.Position != since.HistoryBound
             && state.Epochs.PositionAt(since.Position.Sequence) is { } position
@@ -150,7 +149,8 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
 
         if (since.HistoryBound.Sequence > state.Applied.Sequence)
         {
-            // This store may still reach a position of the current epoch, but never one of an epoch that has ended.
+            // The watcher is ahead of this store. The store can still catch up with a position of the current epoch,
+            // but not with a position of an earlier epoch.
             return since.HistoryBound.Epoch < primary.View.Epoch;
         }
 

@@ -11,8 +11,8 @@ internal sealed class IdempotencyExpiry(NodeContext context, PrimaryRole primary
 {
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
 
-    private readonly IdempotencyRangeExpiry _records = new(context, primary, isShort: false);
-    private readonly IdempotencyRangeExpiry _shortRecords = new(context, primary, isShort: true);
+    private readonly IdempotencyRangeExpiry _records = new(context, primary, isShortLived: false);
+    private readonly IdempotencyRangeExpiry _shortRecords = new(context, primary, isShortLived: true);
 
     /// <summary>Runs until the role ends.</summary>
     public async Task RunAsync()
@@ -24,7 +24,7 @@ internal sealed class IdempotencyExpiry(NodeContext context, PrimaryRole primary
         }
     }
 
-    /// <summary>Records that a batch is applied.</summary>
+    /// <summary>Notes whether an applied batch contains new idempotency records.</summary>
     public void OnApplied(Batch batch)
     {
         _records.OnApplied(batch);
@@ -32,8 +32,7 @@ internal sealed class IdempotencyExpiry(NodeContext context, PrimaryRole primary
     }
 
     /// <summary>
-    /// Notes the applied position with the current time, so that the records up to it can be expired later. Then
-    /// expires the records that are older than their retention time.
+    /// Calls <see cref="IdempotencyRangeExpiry.ExpireAsync"/> for both kinds of records.
     /// </summary>
     public async Task ExpireAsync()
     {

@@ -7,8 +7,8 @@ namespace Diststore.Core.Replication.Idempotency;
 
 /// <summary>
 /// Encodes the stored outcome of a request with an <c>Idempotency-Key</c>: a fingerprint (hash) of the request, and its
-/// response. The record is the value of an internal row. Its first byte names one of three formats: the normal one,
-/// that of a short-lived record, which keeps only half of the fingerprint, or that of a run of Redis commands.
+/// response. The record is the value of an internal row. The first byte names the format: normal, short-lived (with
+/// only half of the fingerprint), or run of Redis commands.
 /// </summary>
 internal static class IdempotencyRecord
 {
@@ -19,23 +19,23 @@ internal static class IdempotencyRecord
     private const int FingerprintBytes = 32;
     private const int PositionBytes = 16;
 
-    // The size of the fields that a request's record always has, apart from the fingerprint: the format, the status of
-    // the request, the log position that it wrote, and the number of operation results.
+    // The size of the fields that a request's record always has, apart from the fingerprint: the format, the request's
+    // status, the request's version, and the number of operation results.
     private const int FixedFieldsBytes = sizeof(byte) + sizeof(byte) + PositionBytes + sizeof(short);
 
-    // The size of one operation's result: its outcome, the log position that it wrote, a byte that is 1 if it was an
-    // addition, and the sum of that addition (otherwise 0).
+    // The size of one operation's result: the outcome, the version, a flag that is 1 for an addition, and the sum of
+    // the addition (0 for other operations).
     private const int ResultBytes = sizeof(byte) + PositionBytes + sizeof(byte) + sizeof(long);
 
     // Stored in place of the number of operation results if WriteEvaluation.Results is null.
     private const int NullResultsCount = -1;
 
     /// <summary>Encodes the record of a request. The indexes of failed conditions come last, one byte each.</summary>
-    public static byte[] Of(WriteEvaluation evaluation, byte[] fingerprint, bool isShort)
+    public static byte[] Of(WriteEvaluation evaluation, byte[] fingerprint, bool isShortLived)
     {
         OperationResult[] results = evaluation.Results ?? [];
         int[] failed = evaluation.Failed ?? [];
-        byte format = isShort ? ShortLivedFormat : NormalFormat;
+        byte format = isShortLived ? ShortLivedFormat : NormalFormat;
         ReadOnlySpan<byte> storedFingerprint = fingerprint.AsSpan(0, FingerprintBytesOf(format));
         byte[] record = new byte[
             FixedFieldsBytes + storedFingerprint.Length + (results.Length * ResultBytes) + failed.Length
@@ -53,7 +53,7 @@ internal static class IdempotencyRecord
         {
             Put(ref rest, (byte)result.Outcome);
             Put(ref rest, result.Version);
-            Put(ref rest, result.Number is null ? (byte)0 : (byte)1);
+            Put(ref rest, result.Number is null ? (byte)0 : (byte)1); // the flag for an addition
             BinaryPrimitives.WriteInt64LittleEndian(rest, result.Number ?? 0);
             rest = rest[sizeof(long)..];
         }
@@ -92,7 +92,7 @@ internal static class IdempotencyRecord
         LogPosition version = TakePosition(ref rest);
         int count = BinaryPrimitives.ReadInt16LittleEndian(rest);
         rest = rest[sizeof(short)..];
-        OperationResult[]? results = count < 0 ? null : new OperationResult[count]; // see NullResultsCount
+        OperationResult[]? results = count < 0 ? null : new OperationResult[count]; // NullResultsCount is negative
         for (int i = 0; i < count; i++)
         {
             var outcome = (WriteOutcome)Take(ref rest);
@@ -115,9 +115,9 @@ internal static class IdempotencyRecord
     }
 
     /// <summary>
-    /// Encodes the record of a run of commands: the number of replies, then the length and content of each. The replies
-    /// are omitted if they exceed 4 KiB together, or if <paramref name="keepsReplies"/> is false. The record needs no
-    /// fingerprint: the idempotency key of a run is random, so no other request uses it.
+    /// Encodes the record of a run of commands: the number of replies, then the length and content of each reply. The
+    /// replies are omitted if they exceed 4 KiB together, or if <paramref name="keepsReplies"/> is false. The record
+    /// needs no fingerprint: the idempotency key of a run is random, so no other request has the same idempotency key.
     /// </summary>
     public static byte[] OfRun(byte[]?[] replies, bool keepsReplies)
     {

@@ -8,21 +8,21 @@ using Diststore.Core.Replication.Idempotency;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>Builds a batch: evaluates requests in order and assigns versions to their entries. Does no I/O.</summary>
-/// <remarks>Each request sees the entries of those before it. It writes all of its entries or none.</remarks>
-/// <param name="states">The state of the keys. The builder updates it.</param>
+/// <remarks>A request sees the entries of earlier requests. It writes all of its own entries or none.</remarks>
+/// <param name="states">The current state of each key. The builder updates it with each new entry.</param>
 /// <param name="logEnd">The last position of the log before this batch.</param>
 /// <param name="epoch">The epoch of the new entries.</param>
-/// <param name="now">The primary's clock.</param>
-/// <param name="limits">
+/// <param name="now">The current time on the primary's clock.</param>
+/// <param name="usage">
 /// Says which limits of the store are reached, and how far idempotency records have expired.
 /// </param>
-/// <param name="evaluator">Evaluates Redis commands. Without it, runs of commands are refused.</param>
+/// <param name="evaluator">Evaluates Redis commands. If null, runs of commands are refused.</param>
 internal sealed class BatchBuilder(
     Dictionary<string, KeyState> states,
     LogPosition logEnd,
     long epoch,
     DateTimeOffset now,
-    WriteLimits limits,
+    WriteLimits usage,
     ICommandEvaluator? evaluator = null
 )
 {
@@ -34,7 +34,9 @@ internal sealed class BatchBuilder(
     private long _commandBytes;
 
     /// <summary>
-    /// True if commands have filled the batch. The size of their results is not known before they are evaluated.
+    /// True if the Redis commands of this batch have used <see cref="Command.MaxBytes"/>, so that no further request
+    /// may be added. <see cref="BatchPlanner"/> cannot foresee this, because it does not know the size of their
+    /// results.
     /// </summary>
     public bool IsFull => _commandBytes >= Command.MaxBytes;
 
@@ -84,8 +86,8 @@ internal sealed class BatchBuilder(
 
         if (evaluator is null)
         {
-            // Besides its commands, each run carries one condition that never holds. So a node that cannot evaluate
-            // commands refuses the run by reporting that this condition, at index 0, has failed.
+            // Transaction.OfRun gives each run the ImpossibleCondition, so that a node without an evaluator refuses the
+            // run. Report that condition, which has the index 0, as failed.
             return new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: [0]);
         }
 
@@ -97,11 +99,11 @@ internal sealed class BatchBuilder(
         return RunCommands(request, waiting.RecordKey);
     }
 
-    // Returns the idempotency record of an earlier attempt, unless it has expired.
+    // Returns the idempotency record of an earlier attempt; null if there is no record or the record has expired.
     private byte[]? FindRecord(WaitingWrite waiting, IdempotencyToken token)
     {
         KeyState record = states[waiting.RecordKey!];
-        if (record.Live is not { } head || head.Version.Sequence <= limits.Of(token).ExpiredThrough)
+        if (record.Live is not { } head || head.Version.Sequence <= usage.Of(token).ExpiredThrough)
         {
             return null;
         }
@@ -126,30 +128,29 @@ internal sealed class BatchBuilder(
         return evaluation with { IsReplay = true };
     }
 
-    // True if an earlier attempt may have left an idempotency record that has expired since. A paused process can
-    // deliver an attempt that late, and the request must not be done twice. The token has a committed position from
-    // before the first attempt, so any record lies after it. The record cannot have expired if that position is of this
-    // history and expiry has not passed it.
+    // True if an earlier attempt may have left an idempotency record that has expired since. The request is then
+    // refused, because it might be done twice. token.Position is a committed position from before the first attempt, so
+    // a record of this request would have a higher sequence. Such a record may have expired in three cases: the
+    // position is missing, the position is of another history, or records with a higher sequence have expired.
     private bool MayHaveLostRecord(IdempotencyToken token) =>
         token.Position is not { } position
         || position.History != History
-        || position.Sequence < limits.Of(token).ExpiredThrough;
+        || position.Sequence < usage.Of(token).ExpiredThrough;
 
     private WriteEvaluation WriteOrRefuse(Transaction request, string? recordKey)
     {
         WriteEvaluation? evaluation = FindRefusal(request);
         evaluation ??= PerformOperations(request);
 
-        // A repeated request gets an idempotency record even if it changes nothing. Otherwise its delayed first attempt
-        // could still arrive and succeed, after the client was told that nothing had changed.
+        // A repeated request gets an idempotency record even if it changes nothing. Otherwise the delayed first attempt
+        // of the request could still arrive and succeed, after the client was told that nothing had changed.
         bool needsRecord = evaluation.Wrote || request.IsRepeat;
         if (request.IdempotencyToken is not { } token || !needsRecord)
         {
             return evaluation;
         }
 
-        // The record needs room. FindRefusal checks that last, so it has not checked it if it refused the request for
-        // another reason.
+        // Even a refused request can need a record, and FindRefusal may have returned before its own check for room.
         if (RefusalIfRecordsAreFull(request) is { } refusal)
         {
             return refusal;
@@ -159,11 +160,11 @@ internal sealed class BatchBuilder(
         return evaluation with { Wrote = true };
     }
 
-    // Evaluates the first command, and further ones until the batch is full. Each key gets one entry, however often it
-    // has changed.
+    // Evaluates the first command, and further ones until the batch is full. A key gets only one entry, even if several
+    // commands change it.
     private WriteEvaluation RunCommands(Transaction request, string? recordKey)
     {
-        var keySpace = new KeySpace(states, now, request.MaxBytes, limits.IsRedisQuotaReached);
+        var keySpace = new KeySpace(states, now, request.MaxBytes, usage.IsRedisQuotaReached);
         var replies = new List<byte[]?>(request.Commands!.Length);
         foreach (Command command in request.Commands)
         {
@@ -186,15 +187,15 @@ internal sealed class BatchBuilder(
             AddEntry(key, state.Value, state.Head!.ContentType, state.Head.ExpiresAt);
         }
 
-        // A repeated run writes an idempotency record even if it changes no key, so that its delayed first attempt
-        // cannot still be executed.
-        bool wrote = keySpace.Changes.Count > 0 || request.IsRepeat;
-        WriteEvaluation evaluation = OutcomeOfRun(request.Commands, [.. replies], wrote);
-        if (wrote && recordKey is not null)
+        // A repeated run needs an idempotency record even if it changes no key. Otherwise the delayed first attempt of
+        // the run could still be executed. The record is a log entry too, so such a run counts as having written.
+        bool needsRecord = keySpace.Changes.Count > 0 || request.IsRepeat;
+        WriteEvaluation evaluation = OutcomeOfRun(request.Commands, [.. replies], wrote: needsRecord);
+        if (needsRecord && recordKey is not null)
         {
-            // Once the records fill half of their limit, new ones omit the replies to save room. Such a record still
-            // prevents a second execution.
-            bool keepsReplies = !limits.ShortIdempotency.IsHalfFull;
+            // Once the short-lived records fill half of their limit, new records omit the replies to save room. Such a
+            // record still prevents a second execution.
+            bool keepsReplies = !usage.ShortIdempotency.IsHalfFull;
             AddEntry(recordKey, IdempotencyRecord.OfRun(evaluation.Run!.Replies, keepsReplies));
         }
 
@@ -231,14 +232,13 @@ internal sealed class BatchBuilder(
             return new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: failed);
         }
 
-        bool storesMore = false;
+        bool countsAgainstQuota = false;
         for (int i = 0; i < request.Operations.Length; i++)
         {
             Write operation = request.Operations[i];
             if (FindWhyImpossible(operation) is { } problem)
             {
-                // Only two operations can be impossible: an addition, which is a conflict, and a touch of a missing
-                // key.
+                // Only two kinds of operation can be impossible: an addition, and a touch of a key that does not exist.
                 if (request.IsSingleKey)
                 {
                     WriteOutcome outcome =
@@ -252,7 +252,7 @@ internal sealed class BatchBuilder(
                 );
             }
 
-            storesMore |= CountsAgainstQuota(operation);
+            countsAgainstQuota |= CountsAgainstQuota(operation);
         }
 
         long bytes = BatchPlanner.ValueBytes(request, states);
@@ -262,7 +262,7 @@ internal sealed class BatchBuilder(
             return new WriteEvaluation(WriteOutcome.TooLarge, Detail: detail);
         }
 
-        if (limits.IsFull && storesMore)
+        if (usage.IsFull && countsAgainstQuota)
         {
             return new WriteEvaluation(WriteOutcome.OverQuota, Detail: RefusalText.QuotaReached);
         }
@@ -278,12 +278,13 @@ internal sealed class BatchBuilder(
     }
 
     private WriteEvaluation? RefusalIfRecordsAreFull(Transaction request) =>
-        request.IdempotencyToken is { } token && limits.Of(token).IsFull
+        request.IdempotencyToken is { } token && usage.Of(token).IsFull
             ? new WriteEvaluation(WriteOutcome.Busy, Detail: RefusalText.IdempotencyFull)
             : null;
 
-    // Returns null if all conditions hold. Otherwise returns the indexes in request.Conditions of those that fail. An
-    // operation can have a condition of its own, which has no such index. If only that fails, the result is empty.
+    // Returns null if all conditions hold. Otherwise returns the indexes of the failed conditions in
+    // request.Conditions. Write.Condition, the condition of a single operation, has no index. If only such conditions
+    // fail, the array is empty.
     private int[]? FailedConditions(Transaction request)
     {
         List<int>? failed = null;
@@ -314,7 +315,8 @@ internal sealed class BatchBuilder(
             return Holds(condition.Key, condition.Condition);
         }
 
-        // BatchPlanner loads the stored value only if it has the expected length. A value that is not loaded differs.
+        // BatchPlanner loads a stored value only if it has the expected length. So a value that was not loaded cannot
+        // equal the expected one.
         return states[condition.Key].Value is { } current && current.AsSpan().SequenceEqual(expected);
     }
 
@@ -344,7 +346,7 @@ internal sealed class BatchBuilder(
             return new WriteEvaluation(WriteOutcome.Done, LastPosition, wrote, results);
         }
 
-        // Outcome and version describe a single write completely, unless it returns a number.
+        // A single write needs Results only to return the sum of an addition. Otherwise outcome and version say all.
         OperationResult result = results[0];
         LogPosition version = wrote ? LastPosition : default;
         return new WriteEvaluation(result.Outcome, version, wrote, Results: result.Number is null ? null : results);
@@ -384,7 +386,7 @@ internal sealed class BatchBuilder(
 
     private LogPosition AddTombstone(string key) => AddEntry(key, value: null);
 
-    // Adds an entry to the batch, and returns its version.
+    // Adds an entry to the batch, and returns the entry's version.
     private LogPosition AddEntry(
         string key,
         byte[]? value,
@@ -400,10 +402,10 @@ internal sealed class BatchBuilder(
     }
 }
 
-/// <summary>Limits that keep the primary from storing more.</summary>
+/// <summary>Says which limits of the store are reached, and how far idempotency records have expired.</summary>
 /// <param name="IsFull">The stored data has reached its quota.</param>
-/// <param name="Idempotency">The limits of idempotency records.</param>
-/// <param name="ShortIdempotency">The limits of short-lived idempotency records.</param>
+/// <param name="Idempotency">The state of the normal idempotency records.</param>
+/// <param name="ShortIdempotency">The state of the short-lived idempotency records.</param>
 /// <param name="IsRedisQuotaReached">
 /// The stored data has reached 90 % of its quota. Redis commands that add data are refused then, because the last 10 %
 /// are reserved for HTTP writes.
@@ -415,11 +417,11 @@ internal readonly record struct WriteLimits(
     bool IsRedisQuotaReached = false
 )
 {
-    /// <summary>Returns the limits of the kind of idempotency record that the request needs.</summary>
+    /// <summary>Returns the state of the normal or the short-lived records, whichever the request uses.</summary>
     public IdempotencyLimits Of(IdempotencyToken token) => token.IsShortLived ? ShortIdempotency : Idempotency;
 }
 
-/// <summary>The state of one kind of idempotency records: the short-lived ones, or the others.</summary>
+/// <summary>The state of one kind of idempotency records: the normal or the short-lived ones.</summary>
 /// <param name="IsFull">The records have reached their limit.</param>
 /// <param name="ExpiredThrough">Records through this sequence have expired.</param>
 /// <param name="IsHalfFull">

@@ -4,14 +4,14 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// Decides how many waiting requests fit into the next batch, by the size of what they write, and reads the state of
-/// their keys. A touch only changes the expiry of a key, but writes its value to the log again, so that value counts
-/// too. A request is never split, and the first one is always taken.
+/// Reads the state of the keys of waiting requests, and decides how many of the requests fit into the next batch. A
+/// request counts with the size of what it writes. A touch changes only the expiry of a key, but writes the key's value
+/// to the log again, so that value counts too. A request is never split, and the first request is always taken.
 /// </summary>
 internal static class BatchPlanner
 {
     /// <summary>
-    /// The maximum number of entries in a batch, tombstones included. Only its first request may exceed it.
+    /// The maximum number of entries in a batch, tombstones included. Only a batch with a single request may have more.
     /// </summary>
     public const int MaxEntries = 1024;
 
@@ -54,8 +54,8 @@ internal static class BatchPlanner
             ManyEntries read = await store.ReadManyAsync(keysToLoad[loadedCount..], WriteQueue.MaxBatchBytes);
             loadedCount += read.Entries.Count;
 
-            // OfType skips the keys that were not found. That happens if an expired idempotency record was purged after
-            // its head was read.
+            // OfType skips the keys that were not found. An expired idempotency record may have been purged since
+            // ReadHeadsAsync found it.
             foreach (Entry entry in read.Entries.OfType<Entry>())
             {
                 states[entry.Key] = KeyState.Of(entry);
@@ -118,7 +118,8 @@ internal static class BatchPlanner
             Math.Max(largestWrittenBytes.GetValueOrDefault(key), states[key].Live?.ValueBytes ?? 0);
     }
 
-    // Most batches are far below all limits, even if all their keys have expired. Skip the exact count for them.
+    // True if the requests would fit into one batch even if all their keys had expired. This is the usual case, and
+    // spares CountFitting the exact count.
     private static bool IsFarBelowLimits(IReadOnlyList<WaitingWrite> writes)
     {
         long bytes = 0;
@@ -130,14 +131,14 @@ internal static class BatchPlanner
             Transaction request = write.Transaction;
             bool hasTouch = Array.Exists(request.Operations, static operation => operation.Kind == WriteKind.Touch);
 
-            // Such a request also involves stored values, whose sizes SizeBytes does not include.
+            // A touch, or a command that reads values, also involves stored values. SizeBytes does not include those.
             if (hasTouch || Array.Exists(request.Commands ?? [], static command => command.ValueKeys.Any()))
             {
                 return false;
             }
         }
 
-        // Each key may need two entries: a tombstone if it has expired, and its new entry.
+        // Each key may need two entries: a tombstone for the expired entry, and the new entry.
         return bytes <= WriteQueue.MaxBatchBytes && 2 * keys <= MaxEntries;
     }
 
@@ -174,14 +175,15 @@ internal static class BatchPlanner
         {
             Transaction request = write.Transaction;
 
-            // A request that is too large will be refused, so the values of its operations need not be read. That is
-            // certain only if it is alone in the batch: an earlier request could shorten a stored value, so that it
-            // fits.
+            // A request that is too large will be refused, so the stored values of its operations need not be read. The
+            // refusal is certain only if the request is alone in the batch. Otherwise an earlier request could shorten
+            // a stored value, and so make this request small enough.
             bool isTooLarge = writes.Count == 1 && ValueBytes(request, states) > request.MaxBytes;
             Write[] operations = isTooLarge ? [] : request.Operations;
             foreach (Write operation in operations)
             {
-                // A longer value cannot be a number, so the addition fails without reading it.
+                // A value longer than IntegerValue.MaxBytes is no number. An addition to it fails, so it need not be
+                // read.
                 bool addsToNumber =
                     operation.Kind == WriteKind.Add && states[operation.Key].Live?.ValueBytes <= IntegerValue.MaxBytes;
                 if (operation.Kind == WriteKind.Touch || addsToNumber)
@@ -192,7 +194,7 @@ internal static class BatchPlanner
 
             foreach (KeyCondition condition in request.Conditions)
             {
-                // A stored value of another length differs anyway, so it need not be read.
+                // A stored value of another length cannot equal the expected value, so it need not be read.
                 if (condition.Value is { } value && states[condition.Key].Live?.ValueBytes == value.Length)
                 {
                     yield return condition.Key;
@@ -214,8 +216,9 @@ internal static class BatchPlanner
         }
     }
 
-    // Returns the keys whose values the commands of a run need. Stops before the first command with which these values
-    // together would exceed the size limit. The limit is at least run.MaxBytes, so one value of the largest size fits.
+    // Returns the keys whose values the commands of a run need. Stops at the first command whose values would bring the
+    // total above the size limit. That limit is at least run.MaxBytes, so that one value of the largest allowed size
+    // always fits.
     private static IEnumerable<string> KeysOfCommandValues(Transaction run, Dictionary<string, KeyState> states)
     {
         HashSet<string>? seen = null;

@@ -4,8 +4,8 @@ using Diststore.Core.Model.Monitoring;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// Records when a batch was ordered, persisted and applied, and adds these steps to the traces of its writes. It is
-/// created only for a batch with at least one traced write. Node scheduler only.
+/// Records when a batch was ordered, persisted and applied, and adds these steps to the traces of the batch's writes.
+/// An instance is created only for a batch with at least one traced write. Node scheduler only.
 /// </summary>
 internal sealed class BatchTrace
 {
@@ -70,6 +70,6 @@ internal sealed class BatchTrace
 }
 
 /// <summary>The trace of a write.</summary>
-/// <param name="Parent">The span that its steps belong to.</param>
-/// <param name="ArrivedAt">When it reached the primary.</param>
+/// <param name="Parent">The parent of the spans for the steps of the write.</param>
+/// <param name="ArrivedAt">The time at which the write reached the primary.</param>
 internal sealed record WriteTrace(ActivityContext Parent, DateTimeOffset ArrivedAt);

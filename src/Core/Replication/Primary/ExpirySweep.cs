@@ -4,7 +4,9 @@ using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Replication.Primary;
 
-/// <summary>Replaces expired entries by tombstones. Only the primary's clock counts. Node scheduler only.</summary>
+/// <summary>
+/// Replaces expired entries by tombstones. The primary's clock alone decides what has expired. Node scheduler only.
+/// </summary>
 internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
 {
     // The maximum number of entries that one round replaces.
@@ -23,8 +25,8 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
                 expired = await context.Store.ReadExpiredAsync(context.Time.GetUtcNow(), MaxEntriesPerRound);
             }
 
-            // After a full round, more entries may have expired, so the next round starts at once. But if the writes
-            // were refused, for instance with too few masters in sync, the sweep pauses.
+            // If a round found MaxEntriesPerRound entries, there may be more, so the next round starts at once. But the
+            // sweep pauses if the tombstones were refused, for instance because too few masters are in sync.
             bool wereWritten = await ExpireAsync(expired);
             if (expired.Count < MaxEntriesPerRound || !wereWritten)
             {
@@ -33,7 +35,7 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
         }
     }
 
-    /// <summary>Writes tombstones for expired entries. Returns false if they could not be written.</summary>
+    /// <summary>Writes tombstones for expired entries. Returns false if a tombstone could not be written.</summary>
     public async Task<bool> ExpireAsync(IReadOnlyList<EntryHead> expired)
     {
         if (!primary.MayOrderWrites)
@@ -48,6 +50,7 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
     private Task<WriteReply> WriteTombstoneAsync(EntryHead entry)
     {
         var delete = Transaction.Of(new Write(entry.Key, Value: null));
-        return primary.Writes.EnqueueAsync(new WaitingWrite(delete, context.Instruments, expired: entry.Version));
+        var write = new WaitingWrite(delete, context.Instruments, expiredVersion: entry.Version);
+        return primary.Writes.EnqueueAsync(write);
     }
 }

@@ -5,31 +5,37 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// Serves invalidations to the nodes that poll this primary. Their requests also report whether they hold
+/// Serves invalidations to the nodes that poll this primary. With each poll, a node also reports whether it holds
 /// local-only entries. Node scheduler only.
 /// </summary>
 internal sealed class InvalidationSource(NodeContext context, RoleManager roleManager, PrimaryRole primary)
 {
-    // Recent changes are kept in memory. If a node needs older ones, its poll reads at most this many bytes of them
-    // from the store. A node that needs more is told to drop all its copies.
+    // Recent changes are in memory (RoleManager.Changes). For a node that needs older changes, a poll reads at most
+    // this many bytes from the store. If that is not enough, the node is told to drop all its copies.
     private const int MaxReadBytes = 64 << 10;
 
-    // Each view has a new directory, because another primary may have received newer reports in between.
-    private LocalEntriesDirectory _localHolders = CreateDirectory(context);
+    // Each view gets a new directory, because nodes may have sent newer reports to another primary between two views.
+    private LocalEntriesDirectory _directory = CreateDirectory(context);
 
     /// <summary>Enters a new view of this primary.</summary>
-    public void Enter() => _localHolders = CreateDirectory(context);
+    public void Enter() => _directory = CreateDirectory(context);
 
-    /// <summary>Returns the nodes that may hold local-only entries; <see langword="null"/> if too many.</summary>
+    /// <summary>
+    /// Returns the nodes that may hold local-only entries; <see langword="null"/> if there are too many to list.
+    /// </summary>
+    /// <remarks>
+    /// For this node itself, it creates a report that is never sent, and so needs no timestamp. If the report says
+    /// "none", <see cref="LocalOnlyEntries"/> then knows that readers may skip this node.
+    /// </remarks>
     public string[]? GetLocalHolders() =>
-        _localHolders.GetPossibleHolders(
+        _directory.GetPossibleHolders(
             context.Transport.Members,
             context.Settings.Name,
             roleManager.LocalEntries.CreateReport(timestamp: default).HasAny
         );
 
     /// <summary>
-    /// Answers a poll: records the node's report, and returns the changes since its last poll with their age.
+    /// Answers a poll: records the node's report, and returns the changes since the node's last poll.
     /// </summary>
     public async Task<InvalidationReply> HandleAsync(InvalidationRequest request)
     {
@@ -37,9 +43,9 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
         InvalidationReply reply = await ReadChangesAsync(request);
 
         // The report is recorded again, because a new view with a new, empty directory may have begun during the read.
-        // The same directory ignores the repetition.
+        // If the directory is still the same, it ignores the repeated report.
         OnReport(request.LocalEntries);
-        return reply with { Timestamp = _localHolders.Now };
+        return reply with { Timestamp = _directory.Now };
     }
 
     private async Task<InvalidationReply> ReadChangesAsync(InvalidationRequest request)
@@ -49,8 +55,8 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
             return Refused();
         }
 
-        // The age of the reply counts towards the age of the node's copies, so it may use only a third of the staleness
-        // bound. The view may change during the verification, so it is checked again.
+        // The node adds the age in the reply to the age of its copies. So the reply may be at most a third of the
+        // staleness bound old. IsForThisView is checked again, because the view may change during the await.
         bool isCurrent = await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness / 3);
         if (!isCurrent || !IsForThisView())
         {
@@ -60,7 +66,8 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
         LogPosition? since = FindStart(request);
         InvalidationPage page = roleManager.Changes.PageAfter(since, roleManager.ReadSource.Age(context.Time));
 
-        // The changes in memory do not reach back far enough. Try the store before the node has to drop all its copies.
+        // The changes in memory do not reach back far enough. Read the older changes from the store, so that the node
+        // need not drop all its copies.
         if (page.RequiresReset && since is { } start)
         {
             ChangePage stored = await context.Store.ReadChangesAsync(start.Sequence, MaxReadBytes);
@@ -85,7 +92,7 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
         bool IsForThisView() => !request.IsMaster || request.Epoch == primary.View.Epoch;
     }
 
-    // Returns the position after which the node needs changes, or null if its position is not in this log.
+    // Returns the position after which the node needs changes, or null if request.Since is not in this primary's log.
     private LogPosition? FindStart(InvalidationRequest request)
     {
         LogPosition end = roleManager.Changes.End;
@@ -108,7 +115,7 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
     {
         if (report is not null)
         {
-            _localHolders.OnReport(report);
+            _directory.OnReport(report);
         }
     }
 

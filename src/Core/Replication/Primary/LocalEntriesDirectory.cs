@@ -4,17 +4,20 @@ namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
 /// A primary's list of the nodes that may have local-only entries, for one view: all nodes except those that have
-/// recently reported that they have none. The primary puts a timestamp of this directory into its reply to each poll,
-/// and the node repeats it in its next report. A report of "none" counts only if it repeats such a timestamp, and only
-/// for a limited time from that timestamp. So a node with entries is never left out because of a report that was
-/// delayed, came from its earlier incarnation, or was meant for another primary. Node scheduler only.
+/// recently reported that they have none. Each reply to a poll carries a timestamp (<see cref="Now"/>), and the node
+/// repeats that timestamp in its next report. A report of "none" counts only if it repeats a timestamp of this
+/// directory, and only until that timestamp is <c>reportLifetime</c> old. So a node with entries is never left out
+/// because of a report that was delayed, came from an earlier incarnation of the node, or was meant for another
+/// primary. Node scheduler only.
 /// </summary>
 /// <param name="id">A random id, by which this directory recognizes its own timestamps.</param>
 /// <param name="time">The clock.</param>
 /// <param name="reportLifetime">How long a report of "none" counts.</param>
 internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan reportLifetime)
 {
-    /// <summary>The maximum number of nodes in a response. If there are more, the reader must ask all nodes.</summary>
+    /// <summary>
+    /// The maximum number of possible holders that are listed. If there are more, a read must ask all nodes.
+    /// </summary>
     public const int MaxListedHolders = 1024;
 
     /// <summary>
@@ -102,8 +105,9 @@ internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan
         return _reports.Count < MaxReports;
     }
 
-    // The latest report of a node. Number rises with each report of an incarnation. NoneSince is the timestamp from
-    // which its "none" counts; null if the node has entries, or did not repeat a timestamp of this directory.
+    // The latest report of a node. Number rises with each report of an incarnation. NoneSince is the timestamp that a
+    // report of "none" has repeated. It is null if the node has entries, or did not repeat a timestamp of this
+    // directory.
     private readonly record struct Report(
         Guid IncarnationId,
         long Number,

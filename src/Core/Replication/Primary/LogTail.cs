@@ -6,8 +6,8 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// The newest batches of the primary's log, in memory, for the other master. Holds all uncommitted batches, and
-/// committed ones up to a size limit.
+/// Keeps the newest batches of the primary's log in memory, so that they can be sent to the other master. Holds all
+/// uncommitted batches, and committed batches up to a size limit.
 /// </summary>
 internal sealed class LogTail
 {
@@ -34,7 +34,7 @@ internal sealed class LogTail
     /// <summary>The position before the oldest batch.</summary>
     public LogPosition Start { get; private set; }
 
-    /// <summary>Appends a batch that was just ordered, or taken over from the store.</summary>
+    /// <summary>Appends a batch that was just ordered, or that was pending in the store.</summary>
     public void Add(Batch batch)
     {
         _batches.AddLast(batch);
@@ -56,7 +56,7 @@ internal sealed class LogTail
     /// <summary>Returns the first batch that ends after a sequence, or <see langword="null"/>.</summary>
     public Batch? After(long sequence)
     {
-        // Callers need a batch near the end, so search from there.
+        // The batch is usually one of the newest, so search backwards.
         Batch? found = null;
         LinkedListNode<Batch>? node = _batches.Last;
         while (node is not null && node.Value.Last.Sequence > sequence)
@@ -68,7 +68,7 @@ internal sealed class LogTail
         return found;
     }
 
-    /// <summary>True if all batches after <paramref name="sequence"/> are here.</summary>
+    /// <summary>True if all batches after <paramref name="sequence"/> are still in memory.</summary>
     public bool Covers(long sequence) => sequence >= Start.Sequence;
 
     private static long Size(Batch batch)

@@ -7,13 +7,13 @@ namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
 /// Sends the log to the other master in one view, and tracks what that master has persisted. Only one message is under
-/// way at a time. If there were several, most would arrive out of order, because the thread pool runs the newest
-/// message first. Node scheduler only.
+/// way at a time. If there were several messages, most would arrive out of order, because the thread pool runs the
+/// newest message first. Node scheduler only.
 /// </summary>
 internal sealed class PeerLink(NodeContext context, MasterView view, MasterId peer, LogTail log, ReplicaProgress owner)
 {
     // The other master normally learns the committed position with the next batch. If no batch follows within this
-    // time, the position is sent in a message of its own.
+    // time, the committed position is sent in a message of its own.
     private static readonly TimeSpan CommitNoticeDelay = TimeSpan.FromMilliseconds(5);
 
     private readonly AsyncCondition _changed = new();
@@ -24,7 +24,10 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     /// <summary>The last sequence that the other master has persisted; -1 until it reports one in this view.</summary>
     public long AcknowledgedSequence { get; private set; } = -1;
 
-    /// <summary>Starts to send batches after <paramref name="sequence"/>. Both logs are equal up to there.</summary>
+    /// <summary>
+    /// Starts to send batches after <paramref name="sequence"/>. The logs of both masters are equal through that
+    /// sequence.
+    /// </summary>
     public void StartAt(long sequence)
     {
         AcknowledgedSequence = sequence;
@@ -88,8 +91,9 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
             return;
         }
 
-        // The link keeps trying until it is replaced or ended, normally by the view that removes the other master. If
-        // the registry is down, no such view comes. Writes then continue as soon as the other master answers again.
+        // The loop in RunAsync sends again until ReplicaProgress replaces or ends this link, normally because a new
+        // view removes the other master. While the registry is down, no such view comes. Writes then continue as soon
+        // as the other master answers again.
         string reason = reply is null ? "it did not answer a batch in time" : "it refused a batch";
         owner.OnRefused(this, reply?.View, reason);
         await context.Delay(NodeContext.RetryPause);

@@ -19,7 +19,9 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
 
     private int _activePages;
 
-    /// <summary>Deletes the next page of keys. A key that is written at the same time may be deleted or stay.</summary>
+    /// <summary>
+    /// Deletes the next page of keys. A key that is written at the same time may or may not be deleted.
+    /// </summary>
     public async Task<PrefixDeleteReply> DeleteAsync(PrefixDeleteRequest request)
     {
         if (primary.HasEnded || request.Epoch != primary.View.Epoch)

@@ -20,7 +20,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     private const int MaxCountScans = 16;
 
     // A cursor is a number that stands for the last key of a page, because Redis' SCAN continues from a number. Only
-    // this many recent cursors stay valid. Their keys take at most 32 MiB.
+    // this many recent cursors stay valid, so that _cursors takes at most 32 MiB.
     private const int MaxCursors = 16_384;
 
     private readonly Dictionary<long, string> _cursors = []; // the key after which each cursor continues
@@ -93,9 +93,10 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         return ToListResult(page, [.. page.Heads.Select(static head => ToListedKey(head))]);
     }
 
-    // Lists the keys after a cursor, and creates the cursor of the next page. An unknown cursor, such as 0, starts at
-    // the first key. The first cursor is random, so that a cursor of a former primary is not mistaken for one of this
-    // primary. Cursors stay below 2^53, because JavaScript clients cannot represent larger integers exactly.
+    // Lists the keys after a cursor, and creates the cursor of the next page. For an unknown cursor, such as 0, the
+    // listing starts at the first key. The numbering of cursors starts at a random value, so that a cursor of a former
+    // primary is not mistaken for a cursor of this primary. Cursors stay below 2^53, because JavaScript clients cannot
+    // represent larger integers exactly.
     private async Task<ListResult> ListKeysFromCursorAsync(ListQuery query, long cursor)
     {
         ListResult page = await ListKeysAsync(query with { After = _cursors.GetValueOrDefault(cursor) });
@@ -111,7 +112,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     }
 
     // The values are read after the keys. In between, a key may have been overwritten or deleted, so the page may show
-    // changes that are newer than its position. That is harmless: a client that continues with the change feed from
+    // changes that are newer than page.Applied. That is harmless: a client that continues with the change feed from
     // that position receives these changes again.
     private async Task<ListResult> ListValuesAsync(ListQuery query)
     {
@@ -131,7 +132,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         int count = read.Entries.Count;
         if (count < page.Heads.Length)
         {
-            // Not all values fit, so the next page continues after the last one that was read.
+            // Not all values fit, so the next page continues after the last key whose value was read.
             page = page with { Next = page.Heads[count - 1].Key };
         }
 
@@ -160,8 +161,8 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
 
     private ValueTask<HeadPage> ScanAsync(ListQuery query, string? after, int limit, int maxBytes)
     {
-        // Without a time, the scan includes expired keys. A scan of a snapshot needs them, because their expiry may
-        // have been extended since the snapshot was taken.
+        // If `now` is null, the scan includes expired keys. A scan of a snapshot must include them, because a key that
+        // has expired in the snapshot may have got a later expiry time since.
         DateTimeOffset? now = query.Snapshot is null ? context.Time.GetUtcNow() : null;
         var scan = new HeadScan(query.Prefix, after, limit, maxBytes, now) { Snapshot = query.Snapshot };
         return context.Store.ScanHeadsAsync(scan);

@@ -9,14 +9,14 @@ namespace Diststore.Core.Replication.Primary;
 /// <summary>Reads that only the primary can answer. Node scheduler only.</summary>
 internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager, PrimaryRole primary)
 {
-    // The maximum number of attempts of one read. If a strong read finds expired entries, it writes their tombstones
-    // and reads again.
+    // The maximum number of rounds of one read. If a strong read finds expired entries, it writes their tombstones and
+    // reads again.
     internal const int MaxFetchRounds = 3;
 
     /// <summary>
-    /// Returns a reply for each key: its entry, or that it does not exist. Replies that do not fit into one message are
-    /// <see langword="null"/>. All have the status <see cref="FetchStatus.Unknown"/> if this node cannot verify that it
-    /// is the primary, or still finds expired entries in its last attempt.
+    /// Returns a reply for each key, with the key's entry or with "not found". A reply that does not fit into the
+    /// message is <see langword="null"/>. All replies have the status <see cref="FetchStatus.Unknown"/> if this node
+    /// cannot verify that it is the primary, or if the last round still finds expired entries.
     /// </summary>
     public async Task<FetchReply?[]> FetchAsync(FetchRequest[] requests)
     {
@@ -68,8 +68,8 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
                 return replies;
             }
 
-            // Before a strong read reports an expired entry as missing, its tombstone must be in the log. Otherwise a
-            // later primary with a slower clock could return the entry again.
+            // Before a strong read reports an expired entry as not found, the entry's tombstone must be in the log.
+            // Otherwise a later primary with a slower clock could return the entry again.
             await primary.Expiry.ExpireAsync(expired);
         }
 
@@ -77,8 +77,8 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
     }
 
     /// <summary>
-    /// Reads many keys from one verified state, with one reading of the clock. If it finds expired entries, it writes
-    /// their tombstones and reads again.
+    /// Verifies that this node is the primary, and then reads many keys from one snapshot of the store. Expiry is
+    /// judged at one time for all keys. If entries have expired, writes their tombstones and reads again.
     /// </summary>
     public async Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query)
     {
@@ -162,7 +162,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
         );
     }
 
-    // The state from which all entries of one reply come.
+    // The state of the primary at one read, which the replies for all keys share.
     private readonly record struct ReadState(Guid History, LogPosition Applied, TimeSpan Age, DateTimeOffset Now)
     {
         public bool HasExpired(Entry? entry) => entry is { IsTombstone: false } && entry.HasExpired(Now);

@@ -88,15 +88,20 @@ internal sealed class PrimaryRole
     /// <summary>True if the role has ended. It never resumes.</summary>
     public bool HasEnded { get; private set; }
 
-    /// <summary>True if all batches of earlier primaries are applied. Only then may it answer as the primary.</summary>
+    /// <summary>
+    /// True if all batches of earlier primaries are applied. Only then may this node answer as the primary.
+    /// </summary>
     public bool IsReady { get; private set; }
 
-    /// <summary>True if its store has failed. As the last in-sync master it then still serves reads.</summary>
+    /// <summary>
+    /// True if this node's store has failed. As the last in-sync master, the node still serves reads.
+    /// </summary>
     public bool HasStoreFailed { get; private set; }
 
     /// <summary>
-    /// True if this primary may add writes to its log: it is ready, is not handing over, knows no newer view, its store
-    /// works, and the view is not contested. The size of the in-sync set does not matter here.
+    /// True if this primary may add writes to its log. It must be ready, must not be handing over, and must know no
+    /// newer view. Its store must work, and the view must not be contested. The size of the in-sync set does not matter
+    /// here.
     /// </summary>
     public bool MayOrderWrites => !IsInTransition && !HasStoreFailed && !View.IsContested;
 
@@ -106,8 +111,8 @@ internal sealed class PrimaryRole
     public bool CanAcknowledgeWrites => MayOrderWrites && HasEnoughInSync;
 
     /// <summary>
-    /// The reason to refuse a write as it arrives, without queueing it; <see langword="null"/> if there is none. Only
-    /// lasting problems count. During a change of the view, a write waits in the queue instead.
+    /// The reason to refuse a write as it arrives, without queueing it; <see langword="null"/> if writes may be queued.
+    /// Only lasting problems count. During a change of the view, a write waits in the queue instead.
     /// </summary>
     public string? ReasonToRefuseOnArrival
     {
@@ -123,8 +128,8 @@ internal sealed class PrimaryRole
     }
 
     /// <summary>
-    /// The reason why no write may be acknowledged in this view, even if it is committed; <see langword="null"/> if
-    /// there is none.
+    /// The reason why no write may be acknowledged in this view, not even a committed write; <see langword="null"/> if
+    /// writes may be acknowledged.
     /// </summary>
     public string? ReasonNotToAcknowledge
     {
@@ -184,8 +189,8 @@ internal sealed class PrimaryRole
     }
 
     /// <summary>
-    /// Returns whether the log of this primary contains the position in the request. Batches that are not committed
-    /// here count too, because another master may have applied them already.
+    /// Returns whether the log of this primary contains the position in the request. Batches that this node has not
+    /// applied yet count too, because another master may have applied them already.
     /// </summary>
     public LogReply FindInLog(LogRequest request)
     {
@@ -214,7 +219,8 @@ internal sealed class PrimaryRole
             return false;
         }
 
-        // Only a new view ends a handover, so it must not start while the registry is down.
+        // Only a new view ends a handover, so a handover must not start while the registry is down. This read tests
+        // whether the registry answers.
         MasterView? stored = await _context.CallRegistryAsync(static registry => registry.ReadAsync());
         if (stored is null || !MayHandOver())
         {
@@ -225,7 +231,7 @@ internal sealed class PrimaryRole
         _context.Log.HandingOver(view.Other!);
         while (IsUnchanged() && _context.Store.State.Applied.Sequence < Log.Last.Sequence)
         {
-            // This borrows the signal of the change feed, which is set whenever a batch is applied or the role ends.
+            // No watcher is involved here. WaitForChangeAsync simply returns when a batch is applied or the role ends.
             await Watchers.WaitForChangeAsync(_context.Settings.ReplyTimeout);
         }
 
@@ -263,7 +269,8 @@ internal sealed class PrimaryRole
 
     /// <summary>
     /// Repeats a request to the registry until this node sees a higher epoch, or <paramref name="isWanted"/> returns
-    /// false. A reply with the current epoch does not end it, because an earlier request may still be carried out.
+    /// false. The request is repeated even after a reply with the current epoch, because an earlier request may still
+    /// be carried out.
     /// </summary>
     public async Task AskRegistryUntilNewViewAsync(
         MasterView current,
@@ -297,7 +304,8 @@ internal sealed class PrimaryRole
 
     /// <summary>
     /// Handles a store that can no longer write. The last in-sync master cannot hand over its role, so it refuses
-    /// writes and still serves reads. It admits no learner and requests no view, because it could not persist one.
+    /// writes and still serves reads. It admits no learner and asks the registry for no change, because it could not
+    /// persist a new view.
     /// </summary>
     /// <returns>False if there is another in-sync master.</returns>
     public bool TryContinueReadOnly(StoreFailedException reason)

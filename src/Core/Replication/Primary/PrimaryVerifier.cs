@@ -7,7 +7,8 @@ namespace Diststore.Core.Replication.Primary;
 /// <summary>Verifies that this node is still the primary, like Raft's ReadIndex. Node scheduler only.</summary>
 internal sealed class PrimaryVerifier
 {
-    // The maximum number of attempts of one verification. It is repeated if a new view keeps this node as the primary.
+    // The maximum number of rounds of one verification. A failed round is repeated if this node is also the primary of
+    // a newer view.
     private const int MaxRounds = 3;
 
     private readonly NodeContext _context;
@@ -37,7 +38,7 @@ internal sealed class PrimaryVerifier
                 return true;
             }
 
-            // The round has failed. Another one can succeed only in a newer view.
+            // The round has failed. Another round can succeed only in a newer view.
             if (_roleManager.Views.IsNewest(view) || _roleManager.Views.Newest is not { } newer)
             {
                 return false;
@@ -51,7 +52,8 @@ internal sealed class PrimaryVerifier
 
     /// <summary>
     /// Returns whether this node was still the primary at most <paramref name="maxAge"/> ago, and has applied all
-    /// writes that were acknowledged before that moment. If the last verification is older, it verifies again.
+    /// writes that were acknowledged before that moment. Verifies again if the last verification is older than
+    /// <paramref name="maxAge"/>.
     /// </summary>
     public async ValueTask<bool> IsCurrentAsync(TimeSpan maxAge)
     {
@@ -77,7 +79,7 @@ internal sealed class PrimaryVerifier
             return false;
         }
 
-        // A primary that is alone in the in-sync set cannot be deposed without its own store.
+        // Without a required acknowledger there is nobody to ask, and no other node can have become the primary.
         bool isConfirmed = true;
         if (_primary.OtherMaster.RequiredAcknowledger is { } peer)
         {

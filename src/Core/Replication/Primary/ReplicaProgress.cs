@@ -7,8 +7,8 @@ namespace Diststore.Core.Replication.Primary;
 
 /// <summary>The primary's state machine for the secondary or the learner. Node scheduler only.</summary>
 /// <param name="context">The node's services.</param>
-/// <param name="roleManager">Receives the views that the other master knows.</param>
-/// <param name="primary">The role, with the log that is replicated.</param>
+/// <param name="roleManager">The node's role manager, which adopts newer views from the other master's replies.</param>
+/// <param name="primary">The primary role, whose log is replicated.</param>
 internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManager, PrimaryRole primary)
 {
     // The maximum size of one page of a sync.
@@ -17,8 +17,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     private PeerLink? _link; // set while batches are sent
     private long _attempt; // number of the learner's current sync attempt
 
-    // The end of the log when the stream began. Once the learner has persisted it, the registry is asked to add the
-    // learner to the in-sync set.
+    // The end of the log when the stream began. Once the learner has persisted this sequence, the registry is asked to
+    // add the learner to the in-sync set.
     private long _admissionSequence;
 
     private string? _dropReason; // set while the secondary is being dropped
@@ -28,8 +28,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
 
     /// <summary>
     /// The other master, if it must acknowledge every batch and every verification; otherwise <see langword="null"/>.
-    /// It must do so in three cases: it is in the in-sync set; the registry was asked to add it, and may have done so;
-    /// or it is a learner to which new batches are streamed.
+    /// Its acknowledgement is required in three cases: it is in the in-sync set, the registry may have added it to that
+    /// set, or it is a learner to which new batches are streamed.
     /// </summary>
     public MasterId? RequiredAcknowledger =>
         State is ReplicaState.None or ReplicaState.Syncing ? null : primary.View.Other;
@@ -76,8 +76,9 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     }
 
     /// <summary>
-    /// Gives up the learner after the store of this node has failed, because this node could not persist the view that
-    /// adds it. If the registry may have added the learner already, its acknowledgement stays required.
+    /// Gives up the learner after the store of this node has failed, because this node could not persist a view with
+    /// the learner in sync. If the registry may have added the learner already, the learner stays the required
+    /// acknowledger.
     /// </summary>
     public void AbandonLearner()
     {
@@ -94,8 +95,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     public void Wake() => _link?.Wake();
 
     /// <summary>
-    /// Asks the other master whether the epoch is still the newest. If that master does not confirm it, this node
-    /// adopts the newer view in the reply. Without such a view, the other master counts as lost.
+    /// Asks the other master whether the epoch is still the newest. If the reply has a newer view, this node adopts
+    /// that view. After any other refusal, or without a reply, the other master counts as lost.
     /// </summary>
     public async Task<bool> ConfirmAsync(MasterView view, MasterId peer)
     {
@@ -125,7 +126,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
 
         if (State is ReplicaState.Admitting or ReplicaState.Dropping)
         {
-            // The registry may be adding the learner. A new sync would let it drop data that it has acknowledged.
+            // The registry may be adding the learner to the in-sync set. In a new sync, the learner could drop data
+            // that it has acknowledged.
             OnLost(_link!, "it started over while it was being added to the in-sync set");
             return new SyncStartReply(SyncKind.Refused, primary.NewestView);
         }
@@ -157,8 +159,9 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
             return new SyncPageReply(Page: null, primary.NewestView);
         }
 
-        // After the last page, the learner pulls all changes since its first page was read, including deletes. A
-        // request without After asks for that first page; later ones carry the sequence at which it was read.
+        // After the last page, the learner pulls all changes since the first page was read, so their tombstones must be
+        // kept. If request.After is null, the first page is being read now. Otherwise request.FirstSequence is the
+        // applied sequence at which the first page was read.
         KeepTombstonesAfter = request.After is null ? context.Store.State.Applied.Sequence : request.FirstSequence;
         var scan = new KeyScan(Prefix: "", request.After, MaxKeys: int.MaxValue, SyncPageBytes, Tombstones: true);
         KeyPage page = await context.Store.ScanAsync(scan);
@@ -188,9 +191,9 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     }
 
     /// <summary>
-    /// Starts to stream batches to a learner, from its applied position on. Its acknowledgement is required from now
-    /// on. The registry is asked to add it to the in-sync set once it has persisted all batches that are ordered by
-    /// now.
+    /// Starts to stream the batches after a learner's applied position, and makes the learner the required
+    /// acknowledger. Once the learner has persisted the log up to its present end, <see cref="AdmitIfCaughtUp"/> asks
+    /// the registry to add the learner to the in-sync set.
     /// </summary>
     public MasterReply StartStream(StreamRequest request)
     {
@@ -233,8 +236,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     }
 
     /// <summary>
-    /// Handles a missing answer or a refusal. Adopts the other master's view if it is higher; otherwise that master is
-    /// lost.
+    /// Handles a missing answer or a refusal. If the other master knows a newer view, adopts that view. Otherwise the
+    /// other master counts as lost.
     /// </summary>
     public void OnRefused(PeerLink? link, MasterView? peerView, string reason)
     {
@@ -249,13 +252,13 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     }
 
     /// <summary>
-    /// Handles the loss of the other master. A streaming learner is no longer required, and must sync again. A master
-    /// that is or may be in the in-sync set stays required until the registry has removed it.
+    /// Handles the loss of the other master. A streaming learner stops being the required acknowledger, and must sync
+    /// again. A master that is or may be in the in-sync set stays the required acknowledger until the registry has
+    /// removed it.
     /// </summary>
     public void OnLost(PeerLink link, string reason)
     {
-        // If the store of this node has failed, it could not persist the view that removes the other master. So it does
-        // not ask for that view.
+        // With a failed store, this node could not persist a view without the other master, so it requests none.
         if (!IsCurrent(link) || primary.HasStoreFailed)
         {
             return;
@@ -273,13 +276,13 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
                 context.Log.Dropping(link.Peer, reason);
                 context.RunInBackground(DropAsync(View));
                 break;
-            default: // it is being dropped already
+            default: // the other master is being dropped already
                 break;
         }
     }
 
-    // Changes the state, and throws if the transition is not one of those listed. Only a new view, the end of the role,
-    // or a store failure leads back to None.
+    // Changes the state. Throws if the transition is not legal. Only a new view, the end of the role, or a store
+    // failure leads back to None.
     private void TransitionTo(ReplicaState next)
     {
         bool isLegal = (State, next) switch
@@ -322,7 +325,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         && !View.IsContested
         && View.Other == from;
 
-    // On a new view, the other in-sync master drops entries that are not in this log, and reports its last position.
+    // Called on a new view. Asks the secondary to drop the batches that are not in this primary's log, and starts the
+    // link at the position where the secondary's log then ends.
     private async Task AlignAsync(PeerLink link, MasterView view)
     {
         var request = new AlignRequest(view, link.Peer, primary.Log.Epochs, primary.Log.Last);
@@ -368,8 +372,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
 
     private async Task AdmitAsync(MasterView view, MasterId learner)
     {
-        // Stored first: if the registry adds the learner and its storage then loses that view, the recovery of the view
-        // must know that the learner may have been in sync.
+        // The learner is remembered before the registry is asked. If the registry adds the learner and then loses that
+        // view, ViewRecovery.MissingForRecovery must know that the learner may have been in sync.
         await context.Store.RememberCandidateAsync(view.Epoch, learner);
         await primary.AskRegistryUntilNewViewAsync(
             view,

@@ -14,7 +14,7 @@ internal enum ReplicaState
 
     /// <summary>
     /// The learner has caught up, and the primary is asking the registry to add it to the in-sync set. The registry may
-    /// have done so already, so its acknowledgement is required.
+    /// have done so already, so the learner's acknowledgement is required.
     /// </summary>
     Admitting = 3,
 
@@ -22,8 +22,8 @@ internal enum ReplicaState
     InSync = 4,
 
     /// <summary>
-    /// The other master has failed, and the primary is asking the registry to remove it. Until a new view arrives, it
-    /// may still be in the in-sync set, so its acknowledgement is required.
+    /// The other master has failed, and the primary is asking the registry to remove it. Until a new view arrives, the
+    /// other master may still be in the in-sync set, so its acknowledgement is required.
     /// </summary>
     Dropping = 5,
 }

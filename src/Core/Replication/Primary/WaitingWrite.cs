@@ -5,14 +5,18 @@ using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Replication.Primary;
 
-/// <summary>A write that waits at the primary, with its one reply.</summary>
+/// <summary>A write that waits at the primary, and the task for its reply.</summary>
 /// <param name="transaction">The write.</param>
-/// <param name="instruments">Counts the reply.</param>
-/// <param name="expired">
+/// <param name="instruments">The metrics in which the outcome is counted.</param>
+/// <param name="expiredVersion">
 /// Set only for a delete by the expiry sweep: the version of the expired entry. The key is deleted only if it still has
 /// that version.
 /// </param>
-internal sealed class WaitingWrite(Transaction transaction, NodeInstruments instruments, LogPosition? expired = null)
+internal sealed class WaitingWrite(
+    Transaction transaction,
+    NodeInstruments instruments,
+    LogPosition? expiredVersion = null
+)
 {
     // RunContinuationsAsynchronously is not needed, because each continuation is queued to its scheduler anyway.
     private readonly TaskCompletionSource<WriteReply> _reply = new();
@@ -23,14 +27,14 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     /// The version of the expired entry that this write deletes; <see langword="null"/> unless the write comes from the
     /// expiry sweep.
     /// </summary>
-    public LogPosition? ExpiredVersion => expired;
+    public LogPosition? ExpiredVersion => expiredVersion;
 
     public Task<WriteReply> Reply => _reply.Task;
 
-    /// <summary>The trace that the write belongs to; <see langword="null"/> if it is not recorded.</summary>
+    /// <summary>The trace that the write belongs to; <see langword="null"/> if the write is not traced.</summary>
     public WriteTrace? Trace { get; init; }
 
-    /// <summary>The timestamp at which the sender's write arrived; null for a write of the primary itself.</summary>
+    /// <summary>The timestamp at which the write arrived; null if the primary itself has created the write.</summary>
     public long? ArrivedAt { get; init; }
 
     /// <summary>Cancelled when the deadline of the write has passed, or its client has gone.</summary>
@@ -43,14 +47,15 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     public int SizeBytes { get; } = transaction.SizeBytes;
 
     /// <summary>
-    /// The key of the internal row that holds its idempotency record; <see langword="null"/> if it has none.
+    /// The key of the internal row for the write's idempotency record; <see langword="null"/> if the write has no
+    /// idempotency token.
     /// </summary>
     public string? RecordKey { get; } = RecordKeyOf(transaction.IdempotencyToken);
 
-    /// <summary>The number of keys that its evaluation reads.</summary>
+    /// <summary>The number of keys that are read to evaluate the write.</summary>
     public int KeyCount { get; } = transaction.KeyCount;
 
-    /// <summary>The keys that its evaluation reads.</summary>
+    /// <summary>The keys that are read to evaluate the write.</summary>
     public IEnumerable<string> Keys
     {
         get
@@ -60,8 +65,8 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
                 yield return operation.Key;
             }
 
-            // The only condition of a run never holds. It exists so that a node that cannot evaluate commands refuses
-            // the run. So the key of that condition need not be read.
+            // The condition of a run of commands is only a placeholder (see Transaction.OfRun). It is never evaluated
+            // here, so its key need not be read.
             if (transaction.Commands is null)
             {
                 foreach (KeyCondition condition in transaction.Conditions)
@@ -105,8 +110,8 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     }
 
     /// <summary>
-    /// Replies with <paramref name="outcome"/>, unless a reply was sent. If the write is in the log already, it may
-    /// still be committed, so the reply is <see cref="WriteOutcome.Unknown"/> instead.
+    /// Replies with <paramref name="outcome"/>, unless a reply was sent. A write that is in the log already may still
+    /// be committed, so its reply is <see cref="WriteOutcome.Unknown"/> instead.
     /// </summary>
     public Task<WriteReply> Refuse(WriteOutcome outcome, MasterView? view, string? detail = null)
     {
@@ -132,7 +137,7 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
             return;
         }
 
-        if (expired is null)
+        if (expiredVersion is null)
         {
             instruments.WriteAnswered(reply.Status);
         }
@@ -146,10 +151,10 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
 /// <summary>The outcome of evaluating a write.</summary>
 /// <param name="Status">The outcome.</param>
 /// <param name="Version">
-/// The last version that it wrote, or the end of the log for a transaction without changes.
+/// The version of the write's last entry. For a transaction that changes nothing, the end of the log.
 /// </param>
 /// <param name="Wrote">
-/// True if it added entries to the log. It may then be committed even if it is never acknowledged.
+/// True if the write added entries to the log. These entries may be committed even if the write is never acknowledged.
 /// </param>
 /// <param name="Results">The outcome of each operation; null for a single write that returns no number.</param>
 /// <param name="Failed">The indexes of the conditions that do not hold.</param>
@@ -167,7 +172,7 @@ internal sealed record WriteEvaluation(
     RunResult? Run = null
 )
 {
-    /// <summary>True if the outcome is a success, which the primary acknowledges once the batch is committed.</summary>
+    /// <summary>True if the write was carried out; false if it was refused or found no key.</summary>
     public bool IsAcknowledged =>
         Status is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
 }

@@ -10,19 +10,20 @@ namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
 /// Takes each batch of writes through all its steps: evaluate, persist on both masters, apply, answer. Writes that
-/// arrive meanwhile form the next batch. Only one batch is in flight, because more batches would be smaller, and each
-/// would cost both masters an fsync. Node scheduler only.
+/// arrive meanwhile form the next batch. Only one batch is in flight, because concurrent batches would each be smaller,
+/// and each would cost both masters an fsync. Node scheduler only.
 /// </summary>
 /// <param name="context">The node's services.</param>
 /// <param name="primary">The primary role, which says whether the loop may order and acknowledge writes.</param>
-/// <param name="onApplied">Called with each applied batch, before its writes are acknowledged.</param>
+/// <param name="onApplied">Called with each applied batch, before the batch's writes are acknowledged.</param>
 internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action<Batch> onApplied)
 {
     // The maximum number of idempotency records in the store, including those that have expired and are not purged yet.
     // Short-lived records do not count: they have a limit of their own, NodeSettings.ShortIdempotencyMaxBytes.
     private const long MaxIdempotencyRecords = 1_000_000;
 
-    // If the loop has evaluated this long without waiting for the disk, it pauses, so that the node can answer pings.
+    // If the loop has spent this much time on evaluating writes without waiting for the disk, it pauses, so that the
+    // node can answer pings.
     private static readonly TimeSpan MaxEvaluationTime = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan EvaluationPause = TimeSpan.FromMilliseconds(1);
 
@@ -36,19 +37,19 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     {
         get
         {
-            WriteLimits limits = Limits;
+            WriteLimits usage = Usage;
             PrimaryProblems problems = PrimaryProblems.None;
-            if (limits.IsFull)
+            if (usage.IsFull)
             {
                 problems |= PrimaryProblems.QuotaReached;
             }
 
-            if (limits.IsRedisQuotaReached)
+            if (usage.IsRedisQuotaReached)
             {
                 problems |= PrimaryProblems.RedisQuotaReached;
             }
 
-            if (limits.Idempotency.IsFull || limits.ShortIdempotency.IsFull)
+            if (usage.Idempotency.IsFull || usage.ShortIdempotency.IsFull)
             {
                 problems |= PrimaryProblems.IdempotencyFull;
             }
@@ -62,8 +63,8 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         }
     }
 
-    // Which limits of the store are reached now.
-    private WriteLimits Limits
+    // Says which limits of the store are reached now, and how far idempotency records have expired.
+    private WriteLimits Usage
     {
         get
         {
@@ -108,7 +109,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         return EnqueueAsync(write);
     }
 
-    /// <summary>Adds a write to the queue and returns its reply. If that is not possible, refuses it at once.</summary>
+    /// <summary>Queues a write and returns its reply. A write that cannot be queued is refused at once.</summary>
     public Task<WriteReply> EnqueueAsync(WaitingWrite write)
     {
         if (primary.HasEnded)
@@ -186,7 +187,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
 
     /// <summary>
     /// Answers all waiting writes, because the primary cannot complete them. Writes that added nothing to the log get
-    /// <paramref name="outcome"/>. The outcome of the others is unknown.
+    /// <paramref name="outcome"/>. Writes that are in the log get <see cref="WriteOutcome.Unknown"/>.
     /// </summary>
     public void FailAll(string reason, WriteOutcome outcome)
     {
@@ -230,8 +231,9 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             throw;
         }
 
-        // The role or the view may have changed while BatchPlanner waited for the disk, so the check comes only now. It
-        // stays valid until the batch is appended to the store, because nothing is awaited in between.
+        // The role or the view may have changed while BatchPlanner waited for the disk, so CanAcknowledgeWrites is
+        // checked only now. The result stays valid until the batch is appended to the store, because nothing is awaited
+        // in between.
         if (!primary.CanAcknowledgeWrites)
         {
             // If this node may still order writes, then too few masters are in sync, and no other node would accept the
@@ -246,7 +248,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             primary.Log.Last,
             primary.View.Epoch,
             context.Time.GetUtcNow(),
-            Limits,
+            Usage,
             context.Settings.Commands
         )
         {
@@ -263,14 +265,14 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         _evaluationTime += context.Time.GetElapsedTime(evaluationBeganAt);
 
         // The writes that did not fit return to the queue. This is safe only because CanAcknowledgeWrites has just
-        // shown that the role has not ended: after its end, nothing would take them from the queue and answer them.
+        // shown that the role has not ended: after the end of the role, nothing would answer a queued write.
         _queue.PutBack(writes[evaluatedCount..]);
         writes = writes[..evaluatedCount];
         Batch? batch = builder.ToBatch();
         if (batch is null)
         {
-            // The writes changed nothing, so there is no batch. The other master normally confirms that this node is
-            // still the primary by accepting the batch. Now it must be asked separately.
+            // The writes changed nothing, so there is no batch. By accepting a batch, the other master confirms that
+            // this node is still the primary. Without a batch, the other master must be asked separately.
             context.RunInBackground(VerifyAndAnswerAsync(writes));
             return;
         }
@@ -297,9 +299,8 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         AppendResult result = await append;
         if (result.Status != AppendStatus.Persisted)
         {
-            // The store runs its operations in order, and it received this append before this node adopted any newer
-            // view. So it cannot have refused the batch for an old epoch, and the refusal means that the store is
-            // faulty.
+            // The store runs its operations in order, and got this append before any newer view. So an old epoch cannot
+            // be the reason for the refusal: the store is faulty.
             throw new StoreFailedException(
                 $"the store refused a batch of this primary: {result.Status} at {result.Last}"
             );
@@ -308,7 +309,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         _inFlight?.Trace?.OnPersisted();
     }
 
-    // Waits until the required acknowledger has persisted a batch that this store has. Then applies the batch.
+    // Waits until the required acknowledger has persisted the batch too, and then applies the batch.
     private async Task CommitAsync(Batch batch)
     {
         while (!primary.HasEnded && !IsPersistedByOther(batch.Last))

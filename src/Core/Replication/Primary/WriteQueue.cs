@@ -7,8 +7,8 @@ namespace Diststore.Core.Replication.Primary;
 /// <see cref="Write.LongWriteBytes"/> bytes. Node scheduler only.
 /// </summary>
 /// <remarks>
-/// A batch takes short writes first, then the long ones that still fit. If no long write fits, the next batch begins
-/// with one. So a short write waits for at most one long write, and long writes do not starve.
+/// A batch takes short writes first, then the long writes that still fit. If no long write fits, the next batch begins
+/// with a long write. So a short write waits for at most one long write, and long writes do not starve.
 /// </remarks>
 internal sealed class WriteQueue
 {
@@ -21,14 +21,16 @@ internal sealed class WriteQueue
     /// <summary>The maximum size of the waiting long writes. The rest is reserved for short ones.</summary>
     public const long MaxLongBytes = MaxBytes / 4 * 3;
 
-    /// <summary>The maximum size of one batch. Only its first write may exceed it.</summary>
+    /// <summary>The maximum size of one batch. Only a batch with a single write may be larger.</summary>
     public const int MaxBatchBytes = 1 << 20;
 
-    /// <summary>The maximum number of keys that one batch reads. Only its first write may exceed it.</summary>
+    /// <summary>
+    /// The maximum number of keys that one batch reads. Only a batch with a single write may read more.
+    /// </summary>
     public const int MaxBatchKeys = 1024;
 
-    // Writes that were taken for a batch and did not fit into it. They alone form the next batch. They do not count
-    // against MaxWrites and MaxBytes.
+    // Writes that were taken for a batch and did not fit into it. The next batch consists of only these writes. They do
+    // not count against MaxWrites and MaxBytes.
     private readonly Queue<WaitingWrite> _putBack = new();
 
     private readonly Queue<WaitingWrite> _shortWrites = new();
@@ -68,7 +70,7 @@ internal sealed class WriteQueue
         return true;
     }
 
-    /// <summary>Puts back writes that did not fit into their batch. They form the next one.</summary>
+    /// <summary>Puts back writes that did not fit into their batch. They form the next batch.</summary>
     public void PutBack(IEnumerable<WaitingWrite> writes)
     {
         foreach (WaitingWrite write in writes)

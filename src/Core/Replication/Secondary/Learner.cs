@@ -8,8 +8,9 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication.Secondary;
 
 /// <summary>
-/// Syncs this node as the learner of one view: it pulls pages from the primary until it is fully synced. Then the
-/// primary streams new batches to it. The next view adds it to the in-sync set or replaces it. Node scheduler only.
+/// Syncs this node as the learner of one view. The learner pulls pages from the primary until it is fully synced, and
+/// then the primary streams new batches to the learner. The next view adds the learner to the in-sync set, or replaces
+/// the learner. Node scheduler only.
 /// </summary>
 internal sealed class Learner(NodeContext context, RoleManager roleManager, MasterView view)
 {
@@ -33,7 +34,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     public LearnerReport Report => new(_pagesFetched, _wasFullySynced, _isFullSync, IsStreaming);
 
     /// <summary>
-    /// The same progress in numbers, for operators. Thread-safe, but the numbers are not read atomically.
+    /// The progress as it is shown to operators. Thread-safe, but the numbers are not read atomically.
     /// </summary>
     public SyncProgress Progress => new(_isFullSync, EntriesReceived, _changesThrough, Age, _wasFullySynced);
 
@@ -71,7 +72,8 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     // Returns the applied position, or null if the sync has to start again.
     private async Task<LogPosition?> SyncAsync()
     {
-        // The sync overwrites this store, so first check that it has no acknowledged writes that the primary lacks.
+        // The sync overwrites this store, so first check that the store has no acknowledged writes that the primary
+        // lacks.
         if (!await roleManager.LostWrites.CheckAsync(view))
         {
             return null;
@@ -89,8 +91,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
 
         _isFullSync = reply.Kind == SyncKind.Full;
 
-        // Nothing has failed here: OnFailure only returns whether the kind of sync differs from that of the last
-        // attempt.
+        // Nothing has failed here. OnFailure only tells whether this kind of sync has not been logged yet.
         bool shouldLog = _syncStarts.OnFailure($"{reply.Kind}");
         if (shouldLog)
         {
@@ -148,16 +149,16 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             context.Instruments.Synced(SyncKind.Full, page.Entries.Length);
             if (!page.HasMore)
             {
-                return context.Store.State.Cursor?.FirstSequence;
+                return context.Store.State.Cursor?.FirstSequence; // the sequence at which the first page was read
             }
         }
 
         return null;
     }
 
-    // Writes a page of a full sync. The store also removes its own keys in the page's range that the page lacks. If
-    // there are many, it reports Partial and must be called again. The yield lets other work of the node run in
-    // between.
+    // Writes a page of a full sync. The store also removes those of its keys that lie in the page's range and are not
+    // in the page. If there are many such keys, the store returns Partial and must be called again. Task.Yield lets
+    // other work of the node run between two calls.
     private async Task<bool> WritePageAsync(string? after, KeyPage page)
     {
         PageOutcome outcome = PageOutcome.Partial;
@@ -170,7 +171,8 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         return outcome == PageOutcome.Written;
     }
 
-    // Pulls the changes after a sequence. Returns true once it has caught up, and false if the sync must start again.
+    // Pulls the changes after a sequence. Returns true once this node has caught up, and false if the sync must start
+    // again.
     private async Task<bool> PullChangesAsync(long since)
     {
         _changesThrough = since;
@@ -188,8 +190,8 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
 
             if (reply.IsCompacted)
             {
-                // The primary has purged tombstones that this node has not received, so only a full sync helps. The
-                // store is prepared for it now, so that the next attempt is a full sync.
+                // The primary has purged tombstones that this node has not received, so only a full sync helps.
+                // Starting a full sync in the store now makes the next attempt a full sync.
                 await context.Store.StartSyncAsync(view.Epoch, SyncKind.Full, view.History);
                 return false;
             }
@@ -226,12 +228,12 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         return false;
     }
 
-    // Asks the primary to stream new batches, which ReplicationHandler receives. Then waits until the primary stops
-    // sending them or a newer view is known.
+    // Asks the primary to stream new batches, which ReplicationHandler receives. Then waits until the primary ends the
+    // stream or a newer view is known.
     private async Task StreamAsync(LogPosition applied)
     {
-        // Set before the call, because the first batches may arrive before the primary's reply, and would be refused
-        // otherwise.
+        // IsStreaming is set before the call, because the first batches may arrive before the primary's reply.
+        // ReplicationHandler refuses batches while IsStreaming is false.
         IsStreaming = true;
         var request = new StreamRequest(view, context.Self, applied, _attempt);
         MasterReply? reply = await CallPrimaryAsync(primary => primary.StartStreamAsync(request));

@@ -9,9 +9,10 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication.Secondary;
 
 /// <summary>
-/// Handles the primary's replication requests on the other master: it persists batches and applies what is committed.
-/// Each request names the intended incarnation and carries the primary's view. This node adopts a newer view before it
-/// decides; a refusal returns the newest view that it knows. Node scheduler only.
+/// Runs on the secondary or the learner, and handles the primary's replication requests: persists batches, and applies
+/// what is committed. Each request names the incarnation that it is meant for, and carries the primary's view. If that
+/// view is newer, this node adopts it before handling the request. A refusal carries the newest view that this node
+/// knows. Node scheduler only.
 /// </summary>
 internal sealed class ReplicationHandler(NodeContext context, RoleManager roleManager)
 {
@@ -32,15 +33,17 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
             return new ReplicateReply(request.Commit);
         }
 
-        // The store runs its operations in order. It gets the append first, so that the reply does not wait until the
-        // earlier batches are applied.
+        // The store runs its operations in order. The append is started before ApplyAsync, so that the reply need not
+        // wait until earlier batches are applied.
         ValueTask<AppendResult> append = context.Store.AppendAsync(request.View.Epoch, request.Batch);
         context.RunInBackground(ApplyAsync(request.View, request.Commit, request.Digest));
         AppendResult result = await append;
         return result.Status == AppendStatus.Persisted ? new ReplicateReply(request.Batch.Last) : Refusal();
     }
 
-    /// <summary>Drops pending batches that are not in the primary's log, and returns the end of this log.</summary>
+    /// <summary>
+    /// Drops pending batches that are not in the primary's log, and returns the end of this node's log.
+    /// </summary>
     public async Task<ReplicateReply> AlignAsync(AlignRequest request)
     {
         if (!await AdoptAndCheckAsync(request.View, request.To) || roleManager.Role != NodeRole.Secondary)
@@ -54,8 +57,8 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
 
     /// <summary>
     /// Called when the primary has acknowledged a write that a client sent through this node. Applies the log through
-    /// that write, because the client may read it here next. Otherwise this node would learn only with the next batch
-    /// that the write is committed.
+    /// that write, because the client may read the key on this node next. Otherwise this node would learn only with the
+    /// next batch that the write is committed.
     /// </summary>
     public Task OnAcknowledgedAsync(LogPosition write)
     {
@@ -80,9 +83,9 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     }
 
     /// <summary>
-    /// Applies what the primary's reply to a poll for invalidations shows as committed. This master's data is then
-    /// current as of the time at which the poll was sent, less the age in the reply. Returns <see langword="false"/> if
-    /// the reply is of another epoch, or if this store lacks committed batches.
+    /// Handles the primary's reply to a poll for invalidations: applies the log through the committed position in the
+    /// reply. This master's data is then current as of the time at which the poll was sent, less the age in the reply.
+    /// Returns <see langword="false"/> if the reply is of another epoch, or if this store lacks committed batches.
     /// </summary>
     public async Task<bool> OnInvalidationsAsync(
         MasterView view,
@@ -112,8 +115,8 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         return isCurrent;
     }
 
-    // Adopts the primary's view if it is newer. Returns true if the request is addressed to this incarnation, and its
-    // view is the newest that this node knows.
+    // Adopts the primary's view if it is newer. Returns true if the request is addressed to this incarnation, and the
+    // primary's view is the newest that this node knows.
     private async Task<bool> AdoptAndCheckAsync(MasterView view, MasterId addressee)
     {
         if (addressee != context.Self)
@@ -128,8 +131,8 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     private bool AcceptsBatches() =>
         context.Store.State.IsFullySynced && (roleManager.Role == NodeRole.Secondary || roleManager.IsStreaming);
 
-    // Applies the log up to the committed position. Calls run one after the other. So when one completes, every batch
-    // that the store has applied was also added to the recent changes (RoleManager.Changes).
+    // Applies the log up to the committed position. Calls run one after the other. So when a call completes, every
+    // batch that the store has applied was also added to the recent changes (RoleManager.Changes).
     private Task ApplyAsync(MasterView view, LogPosition commit, AppliedDigest digest = default)
     {
         _applying = ApplyAfterAsync(_applying, view, commit, digest);

@@ -8,9 +8,9 @@ namespace Diststore.Core.Replication.Secondary;
 
 /// <summary>
 /// Scrubs this node's store in the background, and compares its digest with the primary's. A pass is one scrub of the
-/// whole store, in many short steps. Once another master is known to be intact, this node does two things: it
-/// quarantines its current store if that is damaged, and it deletes stores that were quarantined earlier as damaged.
-/// Node scheduler only, except for members that are marked as thread-safe.
+/// whole store, in many short steps. Damaged data is given up only when another master is known to be intact. Then this
+/// node quarantines its current store if that store is damaged, and deletes the damaged stores that it quarantined
+/// earlier. Node scheduler only, except for members that are marked as thread-safe.
 /// </summary>
 internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
 {
@@ -20,14 +20,15 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     // The minimum pause between two steps. Steps in a small store are so short that they would wake the process often.
     private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(100);
 
-    // The time between two passes. It is short enough that damage is likely found while the other master is intact.
+    // The time between two passes. With a longer time, the stores of both masters could be damaged before a pass
+    // notices it.
     private static readonly TimeSpan Period = TimeSpan.FromDays(1);
 
     // The time between two checks for due work. The first pass also waits this long, because a new process needs the
     // disk for other work.
     private static readonly TimeSpan CheckPause = TimeSpan.FromMinutes(1);
 
-    private bool _isRequested;
+    private bool _isPassRequested;
 
     // The applied position at which this node first found itself in sync while it had a damaged quarantined store.
     private LogPosition? _inSyncSince;
@@ -35,8 +36,8 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     private volatile bool _differsFromPrimary;
 
     /// <summary>
-    /// The applied position at which the last complete pass found the store intact. Zero if it found damage, or if no
-    /// pass has read the current data. Thread-safe.
+    /// The applied position at which the last complete pass found the store intact. Zero if that pass found damage, or
+    /// if no pass has read the current data. Thread-safe.
     /// </summary>
     public LogPosition VerifiedThrough
     {
@@ -53,7 +54,9 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         }
     }
 
-    /// <summary>The differences that an operator should know about. Thread-safe.</summary>
+    /// <summary>
+    /// Warnings for operators about a damaged store, or about data that differs from the primary's. Thread-safe.
+    /// </summary>
     public IEnumerable<string> Warnings
     {
         get
@@ -77,7 +80,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         while (true)
         {
             await context.DelayToNextPeriod(CheckPause);
-            _isRequested = false;
+            _isPassRequested = false;
             Guid history = context.Store.State.History;
             long startedAt = context.Time.GetTimestamp();
             ScrubResult result = await ScrubAsync(context.Store, context.Time, context.Delay);
@@ -96,12 +99,12 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         }
     }
 
-    /// <summary>Makes the next pass begin within a minute, or after the current one.</summary>
-    public void RequestPass() => _isRequested = true;
+    /// <summary>Makes the next pass begin within a minute, or after the current pass.</summary>
+    public void RequestPass() => _isPassRequested = true;
 
     /// <summary>
-    /// Compares the primary's digest with this store's, if both are of the same position. After a difference, both
-    /// masters scrub their stores.
+    /// Compares the primary's digest with this store's, if both digests are of the same log position. If they differ,
+    /// both masters scrub their stores.
     /// </summary>
     public void Compare(AppliedDigest primaryDigest, StoreState ownState)
     {
@@ -143,12 +146,13 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         return result;
     }
 
-    // Waits until the next pass is due or requested. Meanwhile it deletes damaged quarantined stores that are no longer
-    // needed. If the last pass found a difference, it gives up the current store as soon as another master is intact.
+    // Waits until the next pass is due or requested. Meanwhile deletes damaged quarantined stores that are no longer
+    // needed. `difference` describes the damage that the last pass found, if any. With damage, the current store is
+    // given up as soon as another master is intact.
     private async Task WaitForNextPassAsync(string? difference)
     {
         long passEndedAt = context.Time.GetTimestamp();
-        while (!_isRequested && context.Time.GetElapsedTime(passEndedAt) < Period)
+        while (!_isPassRequested && context.Time.GetElapsedTime(passEndedAt) < Period)
         {
             if (difference is not null && await FindIntactMasterAsync() is { } master)
             {
@@ -162,7 +166,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
 
     // Deletes the damaged quarantined stores once they are no longer needed: this node is in sync again, and since then
     // another master has scrubbed its own store and found it intact. A store of another history stays, because after a
-    // forced election the masters may lack some of its data.
+    // forced election the masters may lack some of that store's data.
     private async Task DeleteDamagedStoresAsync()
     {
         Guid history = context.Store.State.History;
@@ -190,7 +194,8 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         }
     }
 
-    // Returns another in-sync master whose last pass found its store intact at a position beyond the given one.
+    // Returns another in-sync master whose last pass found that master's store intact, at a position later than
+    // `after`.
     private async Task<MasterId?> FindIntactMasterAsync(LogPosition after = default)
     {
         MasterView? view = roleManager.Views.Active;

@@ -15,8 +15,8 @@ public enum PeerRole
 }
 
 /// <summary>The identity with which a process opens a connection.</summary>
-/// <param name="Role">Its role.</param>
-/// <param name="Name">Its name, at most <see cref="ClusterKey.MaxNameBytes"/> in UTF-8.</param>
+/// <param name="Role">The role of the process.</param>
+/// <param name="Name">The name of the process, at most <see cref="ClusterKey.MaxNameBytes"/> in UTF-8.</param>
 /// <param name="Key">The key of that role and name, 32 bytes.</param>
 public sealed record PeerIdentity(PeerRole Role, string Name, ReadOnlyMemory<byte> Key);
 
@@ -36,16 +36,16 @@ public static class ClusterKey
     private const int KeyBytes = 32;
     private const string GatewayPrefix = "gateway";
 
-    /// <summary>The format of the setting for nodes, for messages.</summary>
+    /// <summary>Describes a node's <c>Security:ClusterKey</c> in error messages.</summary>
     public const string Format =
         "at least 16 characters, the same on every node; "
         + "two keys with a comma between them while one replaces the other";
 
-    /// <summary>The format of the setting for gateways, for messages.</summary>
+    /// <summary>Describes a gateway's <c>Security:ClusterKey</c> in error messages.</summary>
     public const string GatewayFormat = "what 'diststored --gateway-key NAME' prints";
 
     /// <summary>
-    /// Parses the setting of a node: one or two keys, separated by a comma. Returns false if it is invalid.
+    /// Parses the setting of a node: one or two keys, separated by a comma. Returns false if the setting is invalid.
     /// </summary>
     public static bool TryParse(string value, out IReadOnlyList<string> keys)
     {
@@ -55,11 +55,11 @@ public static class ClusterKey
     }
 
     /// <summary>
-    /// Parses the setting of a gateway: one or two keys of a gateway, or cluster keys, from which the gateway's keys
-    /// are derived. Returns the identity for the first one, or <see langword="null"/> if the value is invalid.
+    /// Parses the setting of a gateway. The setting has one or two gateway keys, or else one or two cluster keys.
+    /// Returns the gateway's identity for the first key, or <see langword="null"/> if the value is invalid.
     /// </summary>
     /// <param name="value">The setting.</param>
-    /// <param name="name">The gateway's name, for cluster keys.</param>
+    /// <param name="name">The gateway's name. It is needed only to derive the gateway's key from a cluster key.</param>
     public static PeerIdentity? TryParseGateway(string value, string name)
     {
         ArgumentNullException.ThrowIfNull(value);
@@ -68,7 +68,8 @@ public static class ClusterKey
             return IdentityOf(keys[0], PeerRole.Gateway, name);
         }
 
-        // The value has no valid cluster keys, so it must have gateway keys. TryParse has split it although it failed.
+        // The value has no valid cluster keys, so it must have gateway keys. TryParse fills "keys" even if it returns
+        // false.
         PeerIdentity?[] identities = [.. keys.Select(ParseGatewayKey)];
         bool isValid = keys.Count <= MaxKeys && !identities.Contains(null);
         return isValid ? identities[0] : null;
@@ -90,7 +91,7 @@ public static class ClusterKey
         new(role, name, Derive(clusterKey, role, name));
 
     /// <summary>
-    /// Derives the key for a handshake. All nodes have the same one; a gateway's key depends on its name.
+    /// Derives the key for a handshake. All nodes have the same key; a gateway's key depends on its name.
     /// </summary>
     internal static byte[] Derive(string clusterKey, PeerRole role, string name) =>
         HKDF.DeriveKey(

@@ -9,9 +9,10 @@ using Orleans.Connections.Security;
 namespace Diststore.Server.Connections.Cluster;
 
 /// <summary>
-/// Encrypts connections inside the cluster. The server presents a self-signed certificate that its process has created.
-/// The client checks neither dates, names nor issuer. Instead, the <see cref="Handshake"/> includes the certificate's
-/// hash in its proof of the cluster key. This is the channel binding <c>tls-server-end-point</c> of RFC 5929.
+/// Encrypts connections inside the cluster. Each process creates a self-signed certificate, and presents it as the
+/// server. The client checks neither dates, names nor issuer. Instead, the <see cref="Handshake"/> includes the
+/// certificate's hash in its proof of the cluster key. This is the channel binding <c>tls-server-end-point</c> of RFC
+/// 5929.
 /// </summary>
 internal static class ClusterTls
 {
@@ -67,7 +68,8 @@ internal static class ClusterTls
                     options.TargetHost = "";
                     options.AllowTlsResume = false;
                     options.CertificateChainPolicy = TlsHandshakes.OfflinePolicy();
-                    // Any certificate is accepted here. The Handshake then proves that it belongs to the cluster.
+                    // Any certificate is accepted here. The Handshake then proves that the certificate belongs to the
+                    // cluster.
                     options.RemoteCertificateValidationCallback = static (_, certificate, _, _) =>
                         certificate is not null;
                 },

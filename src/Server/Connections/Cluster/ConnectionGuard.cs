@@ -9,7 +9,7 @@ namespace Diststore.Server.Connections.Cluster;
 /// <summary>
 /// Requires <see cref="ClusterTls"/> and then the <see cref="Handshake"/> on connections inside the cluster, before any
 /// other byte is read. Logs the same problem of the same address at most once a minute, and at most five different
-/// problems of an address in that time. Thread-safe.
+/// problems of an address per minute. Thread-safe.
 /// </summary>
 public sealed partial class ConnectionGuard
 {
@@ -17,8 +17,8 @@ public sealed partial class ConnectionGuard
     public const string MeterName = "Diststore.Connections";
 
     /// <summary>
-    /// The maximum number of unfinished handshakes of clients. Beyond it, the address with the most of them loses its
-    /// oldest one.
+    /// The maximum number of unfinished handshakes of clients. Beyond this number, the oldest handshake of the address
+    /// with the most unfinished handshakes is aborted.
     /// </summary>
     public const int MaxPending = 1000;
 
@@ -68,8 +68,8 @@ public sealed partial class ConnectionGuard
 
     /// <summary>Requires TLS and the handshake from clients that connect to a port.</summary>
     /// <remarks>
-    /// Adds three layers. The outer one limits the time and reports failures, the middle one is TLS, and the inner one
-    /// runs the handshake. <see cref="Connect"/> does the same for the other end.
+    /// Adds three layers. The outer layer limits the time and reports failures, the middle layer is TLS, and the inner
+    /// layer runs the <see cref="Handshake"/>. <see cref="Connect"/> does the same for the other end.
     /// </remarks>
     public void Accept(IConnectionBuilder builder, ClusterPort port, IReadOnlyList<string> clusterKeys)
     {
@@ -143,7 +143,7 @@ public sealed partial class ConnectionGuard
         );
     }
 
-    // Serves a connection. Returns the reason if it could not be opened.
+    // Serves a connection. Returns null after a successful handshake, or else the reason for the failure.
     private async Task<string?> ServeAsync(
         ConnectionContext connection,
         ConnectionDelegate next,
@@ -201,8 +201,8 @@ public sealed partial class ConnectionGuard
             _pending.Add(opening);
             if (_pending.Count > MaxPending)
             {
-                // Drops a handshake of the address that has the most. So a flood from one address does not block
-                // others.
+                // Drops a handshake of the address that has the most unfinished handshakes. So a flood from one address
+                // does not block other addresses.
                 IEnumerable<OpeningConnection> ofBusiestAddress = _pending
                     .GroupBy(static pending => AddressOf(pending.Connection))
                     .MaxBy(static group => group.Count())!;
@@ -223,7 +223,8 @@ public sealed partial class ConnectionGuard
         }
     }
 
-    // Returns true if the caller must log the problem: it is new in this period, and no limit of lines is reached.
+    // Returns true if the caller must log the problem: this address has not had the problem within LogPeriod, and
+    // neither limit of lines is reached.
     private bool TryMarkLogged(IPAddress address, string problem)
     {
         lock (_lock)

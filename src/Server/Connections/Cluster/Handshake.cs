@@ -7,7 +7,7 @@ using System.Text;
 namespace Diststore.Server.Connections.Cluster;
 
 /// <summary>
-/// A port for connections inside the cluster. A handshake names its port, and is not valid for another.
+/// A port for connections inside the cluster. A handshake names its port, and is not valid for another port.
 /// </summary>
 public enum ClusterPort
 {
@@ -27,21 +27,21 @@ public enum ClusterPort
 public sealed class HandshakeException(string message, Exception? inner = null) : IOException(message, inner);
 
 /// <summary>
-/// The handshake at the start of each connection inside the cluster. Both ends prove that they have the key of the
-/// client. It runs inside <see cref="ClusterTls"/>, which protects the bytes that follow.
+/// The handshake at the start of each connection inside the cluster. Both ends prove that they have the key K. The
+/// handshake runs inside <see cref="ClusterTls"/>, which protects the bytes that follow.
 /// <code>
 /// client: "DSC1" length port role name nonce HMAC(K, "hello" + all of these)
 /// server: nonce HMAC(K, "server" + T)
 /// client: HMAC(K, "client" + T)
 /// </code>
-/// The client is the process that opens the connection, and its first message is the "hello". K is the key for its role
-/// and name, which the server derives from the cluster key. T is the transcript: the hello, the server's nonce, the
-/// cluster's name, and the hash of the server's certificate. So a process in the middle fails, because it has another
-/// certificate. A client without the key gets no reply.
+/// The client is the process that opens the connection, and its first message is the "hello". K is the key for the
+/// client's role and name. The server derives K from the cluster key. T is the transcript: the hello, the server's
+/// nonce, the cluster's name, and the hash of the server's certificate. So a process in the middle fails, because it
+/// has another certificate. A client without K gets no reply.
 /// </summary>
 internal static class Handshake
 {
-    /// <summary>The reason for a client whose first bytes are missing or belong to another protocol.</summary>
+    /// <summary>The reason for a client that sends nothing, or begins with another protocol.</summary>
     public const string NoHello = "sent no handshake: it did not wait, or has no cluster key";
 
     private const int HashBytes = SHA256.HashSizeInBytes;
@@ -135,8 +135,8 @@ internal static class Handshake
         return [.. hello, .. ComputeMac(identity.Key, "hello"u8, hello)];
     }
 
-    // Returns the client's name and the key that has signed the hello, or throws. Before the MAC is checked, the fields
-    // serve only to refuse the hello, or to derive the key from the role and the name.
+    // Returns the client's name and the key that has signed the hello, or throws. Until the MAC is checked, the hello's
+    // fields are untrusted. They serve only to refuse the hello, or to derive the key from the role and the name.
     private static (string Name, ReadOnlyMemory<byte> Key) VerifyHello(
         ReadOnlySpan<byte> hello,
         ClusterPort port,

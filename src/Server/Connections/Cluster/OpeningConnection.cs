@@ -31,8 +31,8 @@ internal sealed class OpeningConnection : IDisposable
     public bool IsOpen { get; private set; }
 
     /// <summary>
-    /// The reason why the peer was refused, if known. It is a sentence without its subject, such as "has another
-    /// cluster key", because the log prints it after the word "it".
+    /// The reason why the peer was refused, if known. The text has no subject, as in "has another cluster key", because
+    /// <see cref="ConnectionGuard"/> logs it after the word "it".
     /// </summary>
     public string? Problem { get; private set; }
 

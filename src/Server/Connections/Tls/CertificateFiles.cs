@@ -9,7 +9,8 @@ using Diststore.Server.Access;
 namespace Diststore.Server.Connections.Tls;
 
 /// <summary>
-/// This process's certificate with its key and, optionally, the CAs of its peers, from PEM files. Thread-safe.
+/// Loads PEM files: this process's certificate, the private key and, optionally, the CAs that certify peers.
+/// Thread-safe.
 /// </summary>
 /// <remarks>
 /// Use <see cref="Current"/> anew for each handshake, and check the peer in the validation callback with
@@ -40,7 +41,7 @@ public sealed class CertificateFiles : WatchedFiles
         LoadFirst();
     }
 
-    /// <summary>The certificate with its key, and the intermediate certificates that are sent with it.</summary>
+    /// <summary>The certificate with its private key and its intermediate certificates.</summary>
     public SslStreamCertificateContext Current => _loaded.Certificate;
 
     /// <summary>True if there are CAs to check peers with.</summary>
@@ -71,7 +72,9 @@ public sealed class CertificateFiles : WatchedFiles
 
     /// <summary>Opens the files. An expired certificate is accepted, because the process has no better one.</summary>
     /// <param name="certificate">The certificate. Its intermediate certificates can follow it.</param>
-    /// <param name="key">The key, without a passphrase. It can be the same file.</param>
+    /// <param name="key">
+    /// The private key, without a passphrase. One file may hold both the certificate and the key.
+    /// </param>
     /// <param name="authorities">The CAs of peers.</param>
     /// <param name="time">The clock; by default the system's.</param>
     /// <exception cref="InvalidDataException">
@@ -125,8 +128,9 @@ public sealed class CertificateFiles : WatchedFiles
         );
     }
 
-    // The texts are the contents of the files, in the order in which the constructor has passed them to the base class.
-    // A certificate that is not valid now is refused only on a reload, because then the previous one can stay in use.
+    // The texts are the contents of the certificate file, the key file and, if there is one, the file of the CAs. A
+    // certificate outside its period of validity is refused only on a reload, because only then is there a previous
+    // certificate to keep.
     private protected override void Load(string[] texts)
     {
         bool isFirstLoad = _loaded is null;
@@ -159,7 +163,7 @@ public sealed class CertificateFiles : WatchedFiles
             }
         }
 
-        X509Certificate2Collection intermediates = [.. chain.Skip(1)]; // the first one is the own certificate
+        X509Certificate2Collection intermediates = [.. chain.Skip(1)]; // the first is this process's certificate
         _loaded = new Loaded(CreateContext(own, intermediates), authorities);
     }
 

@@ -11,7 +11,9 @@ namespace Diststore.Server.Connections.Tls;
 /// </summary>
 internal static class CloseNotify
 {
-    /// <summary>Sends close_notify at the end of each connection of a port. Call it after adding TLS.</summary>
+    /// <summary>
+    /// Sends close_notify at the end of each connection of a port. Call this method after adding TLS.
+    /// </summary>
     public static void UseCloseNotify(this IConnectionBuilder port) =>
         port.Use(next =>
             async connection =>

@@ -61,7 +61,7 @@ internal static class PeerCertificate
         return $"is invalid: {status}";
     }
 
-    // The peer chooses its subject. With control characters in it, the peer could forge lines of the log.
+    // The peer chooses its subject. With control characters in the subject, the peer could forge lines of the log.
     private static string PrintableSubject(X509Certificate2 certificate) =>
         string.Concat(certificate.Subject.Take(MaxNameLength).Select(ToPrintable));
 

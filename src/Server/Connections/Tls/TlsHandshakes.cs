@@ -10,9 +10,10 @@ public static class TlsHandshakes
     private const SslProtocols Protocols = SslProtocols.Tls12 | SslProtocols.Tls13;
 
     /// <summary>
-    /// Returns the options for one handshake as the server. If there are CAs, clients need a certificate.
+    /// Returns the options for one handshake as the server. If <paramref name="files"/> has CAs, clients need a
+    /// certificate.
     /// </summary>
-    /// <param name="files">The server's certificate.</param>
+    /// <param name="files">The server's certificate, and the CAs of its clients.</param>
     /// <param name="onRefused">Receives the reason if the client is refused.</param>
     public static SslServerAuthenticationOptions ForServer(this CertificateFiles files, Action<string> onRefused)
     {
@@ -23,7 +24,8 @@ public static class TlsHandshakes
             EnabledSslProtocols = Protocols,
             ClientCertificateRequired = files.HasAuthorities,
 
-            // A resumed session has the client's certificate, but not the intermediate ones, so the check would fail.
+            // A resumed session has the client's certificate, but not the intermediate ones, so FindPeerProblem would
+            // refuse the client.
             AllowTlsResume = !files.HasAuthorities,
             CertificateChainPolicy = OfflinePolicy(),
             RemoteCertificateValidationCallback = files.HasAuthorities ? CreateValidator(files, onRefused) : null,

@@ -14,7 +14,7 @@ internal sealed partial class TlsRefusals(TimeProvider time, ILogger<TlsRefusals
 
     public void Log(EndPoint? client, string problem)
     {
-        // The limit is for all clients together, so it gets no address.
+        // RefusalLimit counts per address. All clients are passed as IPAddress.None, so they share one limit.
         if (_refusals.TryAdmit(IPAddress.None, out _))
         {
             LogRefused(client, problem);

@@ -9,12 +9,12 @@ namespace Diststore.Server.Http.Authorization;
 
 /// <summary>
 /// Protects the API from web pages of other origins. The check of the host prevents DNS rebinding. The check of the
-/// origin prevents cross-site request forgery. The origin of reads is checked too: although a web page cannot see their
-/// responses, it could tell from their success or duration which keys exist.
+/// origin prevents cross-site request forgery. The origin is checked for reads too: a foreign web page cannot see the
+/// response to a read, but could tell from the read's success or duration whether a key exists.
 /// </summary>
 internal sealed class HostCheck
 {
-    private static readonly ApiProblem OtherOrigin = new(
+    private static readonly ApiProblem OtherOriginProblem = new(
         StatusCodes.Status403Forbidden,
         ProblemType.Forbidden,
         "requests from pages of another origin are refused, except for links"
@@ -23,7 +23,7 @@ internal sealed class HostCheck
     private readonly HashSet<string>? _allowedNames; // null if every host is allowed
     private readonly HashSet<IPAddress> _allowedAddresses = [];
     private readonly bool _allowsLoopback;
-    private string? _lastAllowedHost; // saves the look-up if a host repeats; any thread can write it
+    private string? _lastAllowedHost; // a cache that saves the look-up for a repeated host; written without a lock
 
     public HostCheck(IReadOnlyList<string> allowed)
     {
@@ -52,8 +52,8 @@ internal sealed class HostCheck
     /// <summary>Returns why a request is denied, or null.</summary>
     public ApiProblem? FindProblem(HttpRequest request, RequestTarget target)
     {
-        // The host of an absolute target replaces the header (RFC 9112, section 3.2.2). With HTTP/2, Kestrel has
-        // already replaced the header by the pseudo-header :authority.
+        // If the request target is an absolute URI, its host counts instead of the Host header (RFC 9112, section
+        // 3.2.2). With HTTP/2, Kestrel has already copied the pseudo-header :authority into the Host header.
         StringValues header = request.Headers.Host;
         ReadOnlySpan<char> authority = target.Authority;
         bool hasHost = !authority.IsEmpty || header.Count > 0;
@@ -74,11 +74,11 @@ internal sealed class HostCheck
             return null;
         }
 
-        return OtherOrigin;
+        return OtherOriginProblem;
     }
 
-    // Returns true if a browser navigates to the URL, as after a click on a link. Another origin may do that: the
-    // response becomes a document of its own, which the page with the link cannot see.
+    // Returns true if a browser navigates to the URL, as after a click on a link. Such a request is allowed from any
+    // origin, because the response becomes a separate document, which the linking web page cannot see.
     private static bool IsLink(HttpRequest request) =>
         request.IsRead()
         && request.Headers.TryGetValue("Sec-Fetch-Dest", out StringValues destination)
@@ -112,7 +112,8 @@ internal sealed class HostCheck
         return value is "same-origin" or "none";
     }
 
-    // Ignores the scheme, because a proxy can terminate TLS.
+    // Compares only names and ports. The origin can be https while this server sees http, because a proxy can terminate
+    // TLS.
     private static bool OriginMatchesHost(string origin, string host)
     {
         int schemeEnd = origin.IndexOf("://", StringComparison.Ordinal);
@@ -127,7 +128,7 @@ internal sealed class HostCheck
         return originHost.Equals(requestHost, StringComparison.OrdinalIgnoreCase);
     }
 
-    // Returns "name:port". If the host has no port, appends defaultPort, which begins with the colon.
+    // Returns "name:port". If the host has no port, appends defaultPort, a text like ":80".
     private static string WithPort(string host, string defaultPort)
     {
         string name = new(BareName(host));

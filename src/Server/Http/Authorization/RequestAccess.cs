@@ -6,12 +6,12 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Authorization;
 
 /// <summary>
-/// Checks the keys of a request against the prefix of its bearer token, and records them for the audit log. A token
-/// with a prefix can use only the keys that begin with it. Every such check of the HTTP API is here.
-/// <c>AccessMiddleware</c> adds an instance to the features of a request only if the request is audited or its token
-/// has a prefix. All other requests can use all keys.
+/// A bearer token can be limited to the keys that begin with a <i>key prefix</i>. This class checks the keys of an HTTP
+/// request against that limit, and records the keys for the audit log. <c>AccessMiddleware</c> adds an instance to the
+/// features of a request only if the request is audited or its token has a key prefix. A request without an instance
+/// can use all keys.
 /// </summary>
-/// <param name="prefix">The prefix of the request's token; null if there is none.</param>
+/// <param name="prefix">The key prefix of the request's token; null if the request can use all keys.</param>
 internal sealed class RequestAccess(string? prefix)
 {
     private static readonly ApiProblem RouteRefusesPrefixTokens = ApiProblem.Forbidden(
@@ -19,17 +19,17 @@ internal sealed class RequestAccess(string? prefix)
     );
 
     /// <summary>
-    /// The keys for the audit log: the written ones, or the refused one. They are percent-encoded, so they contain
-    /// neither spaces nor control characters. If the request named a prefix instead of a key, the list has that prefix
-    /// followed by <c>*</c>, which an encoded key never contains.
+    /// The keys for the audit log: the written keys, or the one key for which the request was refused. The keys are
+    /// percent-encoded, so they contain neither spaces nor control characters. If the request named a prefix instead of
+    /// a key, the only element is the requested prefix followed by <c>*</c>. An encoded key never contains <c>*</c>.
     /// </summary>
     public IReadOnlyList<string> Keys { get; private set; } = [];
 
-    /// <summary>Returns the access of a request; null if it can use all keys and is not audited.</summary>
+    /// <summary>Returns the instance of a request; null if the request can use all keys and is not audited.</summary>
     public static RequestAccess? Of(HttpContext context) => context.Features.Get<RequestAccess>();
 
     /// <summary>
-    /// Returns the key in the path of a request; null if its route has none, or if the key is invalid.
+    /// Returns the key in the path of a request; null if the route has no key in its path, or if the key is invalid.
     /// </summary>
     public static string? KeyInPath(HttpContext context)
     {
@@ -41,7 +41,7 @@ internal sealed class RequestAccess(string? prefix)
         return RequestTarget.Of(context).TryGetKey(out string key, out _) ? key : null;
     }
 
-    /// <summary>Returns the prefix of the request's token; null if the request can use all keys.</summary>
+    /// <summary>Returns the key prefix of the request's token; null if the request can use all keys.</summary>
     public static string? PrefixOf(HttpContext context) => Of(context)?.Prefix;
 
     /// <summary>Returns the error for a request that reads a key outside of its token's prefix, or null.</summary>
@@ -56,9 +56,10 @@ internal sealed class RequestAccess(string? prefix)
         Of(context)?.CheckAndRecord(keys, recordsAllowedKeys: true);
 
     /// <summary>
-    /// Returns the error if <paramref name="deletedPrefix"/> covers keys outside of the token's prefix, or null. Unlike
-    /// a listing, such a deletion is not narrowed to the token's prefix. Otherwise its response would wrongly claim
-    /// that no key with the deleted prefix is left. Also records the deleted prefix for the audit log.
+    /// Returns the error if <paramref name="deletedPrefix"/> covers keys outside of the token's prefix, or null. A
+    /// listing would be narrowed to the token's prefix, but a deletion is refused. The response to a narrowed deletion
+    /// would wrongly claim that no key with <paramref name="deletedPrefix"/> is left. Also records
+    /// <paramref name="deletedPrefix"/> for the audit log.
     /// </summary>
     public static ApiProblem? ProblemWithDeletion(HttpContext context, string deletedPrefix)
     {
@@ -72,8 +73,8 @@ internal sealed class RequestAccess(string? prefix)
     }
 
     /// <summary>
-    /// Replaces the <paramref name="requestedPrefix"/> of a listing or a watch by the token's prefix, if that selects
-    /// fewer keys. Returns the error if no key can begin with both prefixes, or null.
+    /// Replaces the <paramref name="requestedPrefix"/> of a listing or a watch by the token's prefix, if the token's
+    /// prefix selects fewer keys. Returns the error if no key can begin with both prefixes, or null.
     /// </summary>
     public static ApiProblem? NarrowToTokenPrefix(HttpContext context, ref string requestedPrefix)
     {
@@ -103,13 +104,14 @@ internal sealed class RequestAccess(string? prefix)
             return CheckAndRecord([key], recordsAllowedKeys: true);
         }
 
-        bool hasUnknownKeys = context.GetEndpoint()!.GetKeySource() == KeySource.Unstated;
-        return hasUnknownKeys && prefix is not null ? RouteRefusesPrefixTokens : null;
+        bool cannotCheckKeys = context.GetEndpoint()!.GetKeySource() == KeySource.Unstated;
+        return cannotCheckKeys && prefix is not null ? RouteRefusesPrefixTokens : null;
     }
 
     private string? Prefix => prefix;
 
-    // Returns the error for the first key outside of the token's prefix, or null. A refused key always goes to Keys.
+    // Returns the error for the first key outside of the token's prefix, or null. Records that key in Keys. If all keys
+    // are allowed, records them only if recordsAllowedKeys is true.
     private ApiProblem? CheckAndRecord(IEnumerable<string> keys, bool recordsAllowedKeys)
     {
         if (keys.FirstOrDefault(key => !IsWithinTokenPrefix(key)) is { } keyOutside)

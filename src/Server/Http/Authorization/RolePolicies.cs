@@ -18,12 +18,15 @@ internal static class RolePolicies
         }
 
         // ASP.NET uses the fallback policy for a route without authorization, and the default policy for a route that
-        // requires authorization but names no policy. Both refuse, so a forgotten role cannot open a route.
+        // requires authorization but names no policy. Both policies refuse every request. So if a developer forgets to
+        // give a route a role, the route is closed and not open to all.
         options.FallbackPolicy = new AuthorizationPolicyBuilder().RequireAssertion(static _ => false).Build();
         options.DefaultPolicy = options.FallbackPolicy;
     }
 
-    /// <summary>Returns the policy of a route; null if it has none.</summary>
+    /// <summary>
+    /// Returns the name of a route's policy, which is the name of the required role; null if the route has no policy.
+    /// </summary>
     public static string? Of(Endpoint? route) => route?.Metadata.GetMetadata<IAuthorizeData>()?.Policy;
 
     /// <summary>Returns true if the audit log records all requests of a route, and not only the refused ones.</summary>

@@ -5,10 +5,10 @@ using Diststore.Server.Settings;
 namespace Diststore.Server.Http.Changes;
 
 /// <summary>
-/// Reads changes for all streams of this process. A <i>stream</i> is one response of <c>GET /v1/changes</c>; its
-/// <see cref="ChangeWatcher"/> represents it here. Streams with the same position and filter share one read and its
-/// page. A stream holds a page only while it sends it. The <see cref="ChangePageCache"/> limits the memory of all
-/// pages.
+/// Reads changes for all streams of this process. A <i>stream</i> is one response of <c>GET /v1/changes</c>, and is
+/// represented by a <see cref="ChangeWatcher"/>. Streams with the same position and filter share one read and the
+/// resulting page. A stream holds a page only while sending the page to its client. The <see cref="ChangePageCache"/>
+/// limits the memory of all pages.
 /// </summary>
 internal sealed class ChangeFeed(
     IDiststore diststore,
@@ -17,7 +17,7 @@ internal sealed class ChangeFeed(
     CancellationToken stopping
 )
 {
-    private static readonly ChangesResult Busy = new(
+    private static readonly ChangesResult BusyResult = new(
         ChangesOutcome.Busy,
         Entries: [],
         Node: "",
@@ -25,7 +25,7 @@ internal sealed class ChangeFeed(
     );
 
     private readonly ChangePageCache _pageCache = new(options, time, stopping);
-    private readonly Lock _gate = new(); // acquired before the cache's lock
+    private readonly Lock _gate = new(); // lock order: this one first, then the lock inside _pageCache
     private readonly Dictionary<ReadKey, SharedRead> _reads = []; // guarded by _gate
 
     /// <summary>The memory of all pages, in bytes.</summary>
@@ -33,7 +33,7 @@ internal sealed class ChangeFeed(
 
     /// <summary>
     /// Reads changes after a position and waits up to <paramref name="wait"/> for the first one. Returns
-    /// <see langword="null"/> if the store has not responded within <paramref name="timeout"/>.
+    /// <see langword="null"/> if the read has not completed within <paramref name="timeout"/>.
     /// <paramref name="watcher"/> holds the page until <see cref="Release"/>.
     /// </summary>
     public async ValueTask<FeedPage?> ReadAsync(
@@ -74,8 +74,8 @@ internal sealed class ChangeFeed(
 
             FeedPage? page = await WaitForPageAsync(read, watcher, timeout, cancellationToken);
 
-            // If this call joined a read that another stream had started, that read can have missed a change from just
-            // before this call. So if it found nothing, read once more.
+            // If this call joined a read that another stream had started, the shared read may have missed a change that
+            // was committed just before this call. So if the page is empty, read once more.
             bool isEmpty = page is not null && page.Result.IsEmptyPage;
             bool mayBeOutdated = !startsRead && !isLongPoll && !isRetry;
             bool mustReadAgain = isEmpty && mayBeOutdated;
@@ -103,7 +103,8 @@ internal sealed class ChangeFeed(
             hasPage = true;
             return page;
         }
-        // The filter lets a TimeoutException of the read itself through. Only the timeout of this wait gives null.
+        // Only the timeout of WaitAsync gives null. If the read itself has thrown a TimeoutException, the exception is
+        // passed on.
         catch (TimeoutException) when (!read.Done.Task.IsFaulted)
         {
             return null;
@@ -130,7 +131,7 @@ internal sealed class ChangeFeed(
     }
 
     // Reserves memory, reads one page, and completes the read for all its watchers. hasReachedEndOfLog is
-    // ChangeWatcher.HasSeenAll of the watcher that started the read.
+    // ChangeWatcher.HasReachedEndOfLog of the watcher that started the read.
     private async Task RunSharedReadAsync(SharedRead read, ReadKey readKey, TimeSpan wait, bool hasReachedEndOfLog)
     {
         FeedPoint from = readKey.From;
@@ -138,10 +139,10 @@ internal sealed class ChangeFeed(
         long reservedBytes = 0;
         try
         {
-            // Memory is reserved in advance only if the read will probably return changes. A long poll at the end of
-            // the log usually returns nothing. A stream is not at the end if another read has returned a later
-            // position. The exception is a filtered stream whose last read reached the end: the later changes probably
-            // do not match its filter.
+            // Memory is reserved in advance only if the read will probably return changes. A long poll usually returns
+            // none, unless its stream is behind. A stream is behind if some other read has returned a later position
+            // than the stream's. But a filtered stream whose last read reached the end of the log does not count as
+            // behind, because the later changes probably do not match its filter.
             bool isFilteredAndCurrent = hasReachedEndOfLog && from.Filter.Text is not null;
             bool isBehind = from.Since.Position < _pageCache.HighestPosition && !isFilteredAndCurrent;
             bool expectsChanges = !isLongPoll || isBehind;
@@ -150,7 +151,7 @@ internal sealed class ChangeFeed(
             {
                 if (neededBytes > 0 && !await _pageCache.AcquireAsync(neededBytes))
                 {
-                    TryComplete(read, readKey, new FeedPage(from, Busy, time.GetTimestamp()), reservedBytes: 0);
+                    TryComplete(read, readKey, new FeedPage(from, BusyResult, time.GetTimestamp()), reservedBytes: 0);
                     return;
                 }
 
@@ -164,13 +165,13 @@ internal sealed class ChangeFeed(
                 // A read with reserved memory does not wait for changes. Otherwise idle streams would use up the
                 // memory.
                 var query = new ChangesQuery(from.Since, neededBytes > 0 ? TimeSpan.Zero : wait, from.Filter);
-                long readAt = time.GetTimestamp();
+                long readStartedAt = time.GetTimestamp();
                 ChangesResult result = await diststore.ReadChangesAsync(query, stopping);
-                var page = new FeedPage(from, result, readAt);
+                var page = new FeedPage(from, result, readStartedAt);
 
-                // A long poll that had reserved memory did not wait. If it found no change, it reads again and then
-                // waits, without reserved memory. If it returned now, all streams at this position would read in a busy
-                // loop.
+                // If a long poll had reserved memory, the query above did not wait. If that query found nothing, the
+                // next round repeats it as a waiting query without reserved memory. Returning the empty page instead
+                // would make all streams at this position read in a busy loop.
                 bool mustWait = isLongPoll && neededBytes > 0 && result.IsEmptyPage && !page.AdvancesPosition;
                 if (!mustWait && TryComplete(read, readKey, page, reservedBytes))
                 {
@@ -209,8 +210,8 @@ internal sealed class ChangeFeed(
     }
 
     // Gives the page to all watchers of the read, and ends the read. Returns false if the page does not fit into the
-    // cache's memory. Both steps happen under one lock. Otherwise a watcher could join between them, and use the page
-    // without holding it in the cache.
+    // cache's memory. TryAdd and the removal from _reads happen under one lock. Otherwise a watcher could join the read
+    // after TryAdd, and use the page although the cache does not count that watcher as a holder.
     private bool TryComplete(SharedRead read, ReadKey readKey, FeedPage page, long reservedBytes)
     {
         lock (_gate)

@@ -16,8 +16,8 @@ namespace Diststore.Server.Http.Changes;
 /// </summary>
 internal sealed class ChangeFormat
 {
-    // A value is encoded in pieces of this size, whose Base64 just fits into one chunk. The size is a multiple of
-    // three, so a piece needs no padding, and the Base64 of the pieces can be concatenated.
+    // A value is encoded in pieces of this size. The Base64 of one piece exactly fills a chunk of a ChunkedBuffer. The
+    // size is a multiple of three, so a piece needs no padding, and the Base64 of the pieces can be concatenated.
     private const int ValuePieceBytes = ChunkedBuffer.MaxChunkBytes / 4 * 3;
 
     private static readonly ReadOnlyMemory<byte> ValueBegins = ",\"value\":\""u8.ToArray();
@@ -53,7 +53,10 @@ internal sealed class ChangeFormat
     /// <summary>The message that ends a stream whose position is no longer available.</summary>
     public ReadOnlyMemory<byte> Gone { get; }
 
-    /// <summary>Returns the format for a request: events if it accepts them and does not prefer lines.</summary>
+    /// <summary>
+    /// Returns the format for a request: <see cref="Events"/> if the <c>Accept</c> header names that format and does
+    /// not prefer <see cref="Lines"/>. Otherwise returns <see cref="Lines"/>.
+    /// </summary>
     public static ChangeFormat Of(HttpRequest request)
     {
         double eventsQuality = 0;
@@ -78,10 +81,10 @@ internal sealed class ChangeFormat
     }
 
     /// <summary>
-    /// Returns the message for an idle stream. Its id is <paramref name="scanned"/>, the position through which the log
-    /// was searched for changes, so that the client can resume there. As a server-sent event it has no data: browsers
-    /// store its id, but do not dispatch it. The start of the log has no id, so there the heartbeat is an event
-    /// stream's comment or an empty line.
+    /// Returns the message for an idle stream. The message's id is <paramref name="scanned"/>, the position through
+    /// which the log was searched for changes, so that the client can resume there. As a server-sent event the message
+    /// has no data, so browsers store the id but dispatch no event. If <paramref name="scanned"/> is the start of the
+    /// log, which has no id, the message is only a comment (for server-sent events) or an empty line.
     /// </summary>
     public byte[] Heartbeat(ResumeToken scanned)
     {

@@ -4,30 +4,31 @@ using Diststore.Server.Settings;
 namespace Diststore.Server.Http.Changes;
 
 /// <summary>
-/// Shares pages of changes between streams and limits their memory. A stream <i>holds</i> a page while it sends it to
-/// its client. A page without holders is <i>retained</i> for a short time, for streams that are slightly behind. If no
-/// memory is left, a read waits in a queue. Meanwhile the cache <i>evicts</i> (ends) the streams that have held a page
-/// for the longest time.
+/// Shares pages of changes between streams and limits their memory. A stream <i>holds</i> a page while sending the page
+/// to its client. A page without holders is <i>retained</i> for a short time, for streams that are slightly behind. If
+/// no memory is left, a read waits in a queue. Meanwhile the cache <i>evicts</i> (ends) the streams that have held a
+/// page for the longest time.
 /// </summary>
 internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, CancellationToken stopping)
 {
     /// <summary>
-    /// The memory that is reserved before a read: the usual maximum of <see cref="FeedPage.Bytes"/>. A full page holds
-    /// its entries once, and their Base64 in two formats, which makes almost four times their size.
+    /// The memory that is reserved before a read: the usual maximum of <see cref="FeedPage.Bytes"/>. A full page has
+    /// <see cref="ChangesQuery.MaxBytes"/> of entries, and also their Base64 text in two formats. Together these take
+    /// almost four times the size of the entries.
     /// </summary>
     public const long BytesPerRead = 4L * ChangesQuery.MaxBytes;
 
     // The time for which a page stays in the cache after its last holder has released it.
     private static readonly TimeSpan RetentionTime = TimeSpan.FromSeconds(1);
 
-    // An older page is not given to further streams, because its keys may have changed again since it was read.
+    // A page that is older than this is not given to further streams, because its keys may have changed again.
     private static readonly TimeSpan MaxPageAge = TimeSpan.FromSeconds(10);
 
     private readonly Lock _gate = new(); // guards all fields below
     private readonly Dictionary<FeedPoint, FeedPage> _pages = []; // the newest page for each position and filter
     private readonly LinkedList<FeedPage> _retained = new(); // released pages, oldest first
-    private readonly LinkedList<ChangeWatcher> _holders = new(); // streams that hold a page, longest first
-    private readonly LinkedList<WaitingRead> _waitingReads = new(); // they wait for memory, oldest first
+    private readonly LinkedList<ChangeWatcher> _holders = new(); // streams that hold a page, by ascending HeldSince
+    private readonly LinkedList<WaitingRead> _waitingReads = new(); // reads that wait for memory, oldest first
     private LogPosition _highestPosition;
     private long _usedBytes; // of all pages, and of the reservations of running reads
 
@@ -131,7 +132,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
             _holders.Remove(watcher.HolderListNode);
             if (!watcher.IsEvicted)
             {
-                // EvictSlowest has already subtracted an evicted watcher.
+                // For an evicted watcher, EvictSlowest has decremented ActiveHolders already.
                 page.ActiveHolders--;
             }
 
@@ -175,7 +176,8 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
             {
                 lock (_gate)
                 {
-                    // The read leaves the queue when it gets its memory, which may have happened just now.
+                    // GrantMemoryToWaitingReads may have granted the memory just now. It has then removed this read
+                    // from _waitingReads.
                     if (waiting.List is null)
                     {
                         return true;
@@ -201,7 +203,8 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
 
     private void StoreAndHold(FeedPage page, IEnumerable<ChangeWatcher> watchers)
     {
-        // Other streams may find the page only if it moves them forward. Otherwise they would get it again and again.
+        // Only a page that advances the position goes into _pages. After any other page, a stream would ask for the
+        // same position, and get the same cached page again and again.
         if (page.AdvancesPosition)
         {
             _pages[page.From] = page;
@@ -233,8 +236,8 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
         _holders.AddLast(watcher.HolderListNode);
     }
 
-    // Handles a page that has no holders. If other streams can still find it in _pages, retains it for RetentionTime.
-    // Otherwise frees its memory at once.
+    // Handles a page that has no holders. If the page is still in _pages, where other streams can find it, retains the
+    // page for RetentionTime. Otherwise frees the page's memory at once.
     private void RetainOrFree(FeedPage page)
     {
         page.ReleasedAt = time.GetTimestamp();
@@ -253,7 +256,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
         }
     }
 
-    // Streams drop expired pages when they read. Without this loop, the pages would stay after the last stream has
+    // TryHold drops expired pages whenever a stream reads. This loop drops those that remain after the last stream has
     // ended.
     private async Task DropExpiredLaterAsync()
     {
@@ -288,8 +291,9 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
         }
     }
 
-    // Reserves bytes instead of an earlier reservation of replacedBytes. Drops retained pages to make room. More bytes
-    // than the limit are granted if no other memory is in use. Otherwise such a page could never be sent.
+    // Replaces an earlier reservation of "replacedBytes" by one of "bytes". Drops retained pages to make room. If no
+    // other memory is in use, the reservation may exceed MaxWatchedBytes, so that even a page above that limit can be
+    // sent.
     private bool TryReserve(long bytes, long replacedBytes = 0)
     {
         while (_usedBytes + bytes - replacedBytes > options.MaxWatchedBytes && _retained.First is { } oldest)
@@ -316,9 +320,9 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
         }
     }
 
-    // Ends streams that have held a page for ChangeHoldGrace or longer, the longest first. Stops when the pages that
-    // lose all their holders add up to the memory that the first waiting read needs. That memory becomes free only
-    // later, when the ended streams release their pages.
+    // Ends streams that have held a page for ChangeHoldGrace or longer, beginning with the one that has held its page
+    // longest. A page will be freed once all its holders are ended. Stops when such pages have enough bytes for the
+    // first waiting read. Their memory becomes free only later, when the ended streams release their pages.
     private void EvictSlowest()
     {
         lock (_gate)

@@ -15,26 +15,29 @@ internal sealed class ChangeSource(
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
     /// <summary>
-    /// The resume token of the last change that was sent, or of the later position through which the log had no change
-    /// for this stream.
+    /// The position after which the next read begins. Normally this is the position of the last change that was sent.
+    /// The position is later if the log was scanned further without a change for this stream.
     /// </summary>
     public ResumeToken Position { get; private set; } = since;
 
-    /// <summary>Advances the position to a change. Returns false if the change is not newer.</summary>
-    public bool TryAdvance(ResumeToken change)
+    /// <summary>
+    /// Moves <see cref="Position"/> forward to <paramref name="next"/>. Returns false if <paramref name="next"/> is not
+    /// later than <see cref="Position"/>.
+    /// </summary>
+    public bool TryAdvance(ResumeToken next)
     {
-        if (change.Position <= Position.Position)
+        if (next.Position <= Position.Position)
         {
             return false;
         }
 
-        Position = change;
+        Position = next;
         return true;
     }
 
     /// <summary>
-    /// Releases the last page and reads the next one. Waits up to <paramref name="wait"/> for a change. Returns
-    /// <see langword="null"/> if the store has not responded within <paramref name="timeout"/>.
+    /// Releases the page of the previous read, and reads the next page. Waits up to <paramref name="wait"/> for a
+    /// change. Returns <see langword="null"/> if the read has not completed within <paramref name="timeout"/>.
     /// </summary>
     public async ValueTask<FeedPage?> ReadAsync(TimeSpan wait, TimeSpan timeout)
     {
@@ -52,16 +55,18 @@ internal sealed class ChangeSource(
         catch (OperationCanceledException)
         {
             var stopped = new ChangesResult(ChangesOutcome.Unavailable, Entries: [], Node: "", "the stream has ended");
-            return new FeedPage(new FeedPoint(Position, watcher.Filter), stopped, readAt: 0);
+
+            // This page never enters the cache, so nothing uses its timestamp.
+            return new FeedPage(new FeedPoint(Position, watcher.Filter), stopped, readStartedAt: 0);
         }
     }
 
-    /// <summary>Releases the last page.</summary>
+    /// <summary>Releases the page of the previous read.</summary>
     public void Release() => feed.Release(watcher);
 
     /// <summary>
-    /// Returns the primary's applied position, at which a stream that is not live ends. If no primary responds, returns
-    /// the maximum position; the stream then ends when a read finds no further change.
+    /// Returns the position at which a stream with <c>live=false</c> ends: the primary's applied position. If no
+    /// primary responds, returns the maximum position; the stream then ends when a read finds no further change.
     /// </summary>
     public async ValueTask<LogPosition> GetEndAsync()
     {
@@ -77,7 +82,8 @@ internal sealed class ChangeSource(
     public async Task PauseAsync(TimeProvider time) =>
         await Task.Delay(RetryPause, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
-    // ReadAt is the applied position at the time of the read. Through is the position up to which the read scanned.
+    // result.ReadAt is the applied position at the time of the read. result.Through is the position up to which the
+    // read scanned.
     private static bool ReachesEndOfLog(ChangesResult result) =>
         result.Outcome == ChangesOutcome.Page && result.ReadAt != LogPosition.Zero && result.Through >= result.ReadAt;
 }

@@ -23,10 +23,11 @@ internal sealed partial class ChangeStream(
     private static readonly TimeSpan MinTimeout = TimeSpan.FromMilliseconds(1);
 
     /// <summary>
-    /// Sends changes up to <paramref name="until"/>. If that is null, the stream is live: it runs until it is
-    /// cancelled, or until its reads have failed for too long. Returns true if the response may end cleanly: the stream
-    /// is live, has reached its end, or has told the client that its position is gone. Returns false if the client
-    /// would miss changes without knowing it.
+    /// Sends changes up to <paramref name="until"/>. If <paramref name="until"/> is null, the stream is live: it runs
+    /// until it is cancelled, or until its reads have failed for too long. Returns true if the response may end
+    /// cleanly. This is so for a live stream, for a stream that has reached its end, and after the message
+    /// <see cref="ChangeFormat.Gone"/>. Returns false if a clean end would hide from the client that changes are
+    /// missing.
     /// </summary>
     public async Task<bool> RunAsync(LogPosition? until, CancellationToken cancellationToken)
     {
@@ -54,11 +55,11 @@ internal sealed partial class ChangeStream(
                 return true;
             }
 
-            // SendAsync skips changes that are not newer than the stream's position. If it has skipped all changes of a
-            // page, the position has not moved, and the read counts as failed.
+            // SendAsync skips changes that are not newer than the stream's position. If SendAsync has skipped all
+            // changes of a page, the position has not moved, and the read counts as failed.
             bool hasMoved = source.Position != positionBefore;
-            bool isPage = page?.Result.Outcome == ChangesOutcome.Page;
-            bool hasSucceeded = isPage && (hasMoved || isEmpty);
+            bool isReadOk = page?.Result.Outcome == ChangesOutcome.Page;
+            bool hasSucceeded = isReadOk && (hasMoved || isEmpty);
             if (hasSucceeded)
             {
                 bool isAtEnd = !hasMoved || source.Position.Position >= until;
@@ -67,8 +68,8 @@ internal sealed partial class ChangeStream(
                     return true;
                 }
 
-                // ChangeSourceTimeout counts from the end of the last successful read. So it limits only the time
-                // without a success, and a slow read that succeeds does not end the stream.
+                // The timestamp is taken after the read, so that a slow but successful read does not count towards
+                // ChangeSourceTimeout.
                 lastSuccessAt = time.GetTimestamp();
             }
 
@@ -77,7 +78,8 @@ internal sealed partial class ChangeStream(
                 || time.GetElapsedTime(lastSuccessAt) > options.ChangeSourceTimeout
             )
             {
-                // A live stream has no end to reach, and its client resumes. Any other stream is incomplete.
+                // A live stream may end cleanly at any point, because its client reconnects and resumes. Any other
+                // stream has not reached "until" here, and so is incomplete.
                 return isLive;
             }
 
@@ -85,7 +87,7 @@ internal sealed partial class ChangeStream(
             bool returnedWithoutProgress = returnedEarly && !hasMoved;
             if (hasFailed || returnedWithoutProgress)
             {
-                // Otherwise the stream would read in a busy loop.
+                // Without this pause, the stream would read in a busy loop.
                 await source.PauseAsync(time);
             }
 

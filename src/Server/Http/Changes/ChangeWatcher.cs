@@ -3,7 +3,8 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Server.Http.Changes;
 
 /// <summary>
-/// Represents one stream of changes in the <see cref="ChangePageCache"/>. Guarded by the lock of that cache.
+/// Represents one stream of changes in the <see cref="ChangePageCache"/>. The lock of that cache guards the mutable
+/// members, unless their comments say otherwise.
 /// </summary>
 internal sealed class ChangeWatcher
 {
@@ -17,7 +18,7 @@ internal sealed class ChangeWatcher
         HolderListNode = new LinkedListNode<ChangeWatcher>(this);
     }
 
-    /// <summary>The changes that the stream shows.</summary>
+    /// <summary>Selects the changes that the stream sends.</summary>
     public ChangeFilter Filter { get; }
 
     /// <summary>
@@ -34,7 +35,7 @@ internal sealed class ChangeWatcher
     /// <summary>The timestamp at which the stream received <see cref="Page"/>.</summary>
     public long HeldSince { get; set; }
 
-    /// <summary>True if the stream was ended to free memory for others. Any thread can read it.</summary>
+    /// <summary>True if the stream was ended to free memory for others. Can be read without the lock.</summary>
     public bool IsEvicted { get; private set; }
 
     /// <summary>Ends the stream, so that it releases its page.</summary>
@@ -42,8 +43,9 @@ internal sealed class ChangeWatcher
     {
         IsEvicted = true;
 
-        // Cancels on another thread, so that no callback runs under the cache's lock. The stream cannot have disposed
-        // of _ended yet: it first releases its page, and that needs the same lock.
+        // Cancels on another thread, so that no callback runs under the cache's lock. _ended cannot be disposed of yet:
+        // ChangeRoutes.WatchAsync first releases the watcher's page, and so has to wait for the cache's lock, which the
+        // caller of Evict holds.
         _ = _ended.CancelAsync();
     }
 }

@@ -5,7 +5,8 @@ using Diststore.Server.Http.Responses;
 namespace Diststore.Server.Http.Changes;
 
 /// <summary>
-/// A page of changes, or the failure of their read. All streams with the same position and filter share it.
+/// The result of one read of changes: a page of changes, or a failure. All streams with the same position and filter
+/// share the instance.
 /// </summary>
 internal sealed class FeedPage
 {
@@ -19,12 +20,12 @@ internal sealed class FeedPage
     private TaskCompletionSource<FormattedPage>? _asServerSentEvents; // guarded by _gate
     private TaskCompletionSource<FormattedPage>? _asJsonLines; // guarded by _gate
 
-    /// <summary>Creates a page. <paramref name="readAt"/> is the timestamp at which the read began.</summary>
-    public FeedPage(FeedPoint from, ChangesResult result, long readAt)
+    /// <summary>Creates a page.</summary>
+    public FeedPage(FeedPoint from, ChangesResult result, long readStartedAt)
     {
         From = from;
         Result = result;
-        ReadStartedAt = readAt;
+        ReadStartedAt = readStartedAt;
         Bytes = BytesOf(result);
         RetainedListNode = new LinkedListNode<FeedPage>(this);
     }
@@ -32,18 +33,20 @@ internal sealed class FeedPage
     /// <summary>The position and the filter of the read.</summary>
     public FeedPoint From { get; }
 
-    /// <summary>The result of the store.</summary>
+    /// <summary>The changes that were read, or the failure.</summary>
     public ChangesResult Result { get; }
 
     /// <summary>
-    /// The timestamp at which the read began. It is a time, unlike <see cref="ChangesResult.ReadAt"/>.
+    /// The <see cref="TimeProvider"/> timestamp at which the read began.
     /// </summary>
     public long ReadStartedAt { get; }
 
     /// <summary>The maximum memory of the page, in bytes: its entries, and their text in both formats.</summary>
     public long Bytes { get; }
 
-    /// <summary>The entry of this page in the cache's linked list of released pages.</summary>
+    /// <summary>
+    /// The entry of this page in the list of pages without holders that <see cref="ChangePageCache"/> retains.
+    /// </summary>
     public LinkedListNode<FeedPage> RetainedListNode { get; }
 
     /// <summary>
@@ -131,7 +134,7 @@ internal readonly record struct FeedPoint(ResumeToken Since, ChangeFilter Filter
 internal sealed class FormattedPage
 {
     private readonly ChunkedBuffer _text = new();
-    private readonly (ResumeToken Token, long End)[] _changes; // End is the offset in _text after the change
+    private readonly (ResumeToken Id, long End)[] _changes; // End is the offset in _text after the change
 
     private FormattedPage(int count) => _changes = new (ResumeToken, long)[count];
 
@@ -154,8 +157,8 @@ internal sealed class FormattedPage
         return page;
     }
 
-    /// <summary>Returns the resume token of a change, which the client sees as its id.</summary>
-    public ResumeToken IdOf(int index) => _changes[index].Token;
+    /// <summary>Returns the id of a change, which is the change's resume token.</summary>
+    public ResumeToken IdOf(int index) => _changes[index].Id;
 
     /// <summary>Sends one change.</summary>
     public async ValueTask SendAsync(int index, StreamSink sink)
@@ -195,7 +198,8 @@ internal sealed class ChunkedBuffer : IBufferWriter<byte>
         {
             long length = Length;
 
-            // The new chunk is as long as all earlier data, so the capacity doubles until chunks reach their maximum.
+            // The new chunk is as long as all earlier data together. So the capacity doubles with each chunk, until a
+            // chunk has MaxChunkBytes.
             long size = Math.Clamp(length, Math.Max(sizeHint, FirstChunkBytes), MaxChunkBytes);
             _chunks.Add((length, new byte[size]));
             _usedInLast = 0;
@@ -205,7 +209,8 @@ internal sealed class ChunkedBuffer : IBufferWriter<byte>
     }
 
     /// <summary>
-    /// Returns the bytes between two offsets. Returns fewer if the chunk of the first byte ends earlier.
+    /// Returns the bytes from <paramref name="start"/> up to <paramref name="end"/>, or only up to the end of the chunk
+    /// that contains <paramref name="start"/>.
     /// </summary>
     public ReadOnlyMemory<byte> Slice(long start, long end)
     {

@@ -9,7 +9,8 @@ using Microsoft.Extensions.FileProviders;
 namespace Diststore.Server.Http.Dashboard;
 
 /// <summary>
-/// The dashboard at <c>/ui/</c>. Its files are in this assembly and hold nothing secret, so they need no token.
+/// The dashboard at <c>/ui/</c>. Its files are in this assembly and hold nothing secret, so a request for them needs no
+/// bearer token.
 /// </summary>
 internal static class DashboardRoutes
 {
@@ -49,8 +50,8 @@ internal static class DashboardRoutes
 
     private static Task PrepareRequestAsync(HttpContext context, RequestDelegate next)
     {
-        // The relative links of the dashboard work only under "/ui/", with the final slash. The file server would
-        // redirect "/ui" itself, but to an absolute URL, whose host and scheme are wrong behind a proxy.
+        // The relative links of the dashboard work only under "/ui/", with the final slash. ASP.NET's file server can
+        // redirect "/ui" too, but it uses an absolute URL, whose host and scheme are wrong behind a proxy.
         if (context.Request.Path == Root)
         {
             return RedirectAsync(context);

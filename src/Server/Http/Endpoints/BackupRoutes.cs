@@ -10,8 +10,8 @@ namespace Diststore.Server.Http.Endpoints;
 /// <summary><c>POST /v1/cluster/backup</c>: streams a consistent snapshot of a master while writes continue.</summary>
 internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
 {
-    // A client that takes longer to read one part of the backup is disconnected. Otherwise the master could hold its
-    // snapshot forever.
+    // A client is disconnected if it takes longer than this to read one part of the backup. Otherwise the master could
+    // hold its snapshot forever.
     private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(20);
 
     public Task InvokeAsync(HttpContext context, RequestTarget target)
@@ -26,8 +26,8 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
 
     private async Task BackUpAsync(HttpContext context)
     {
-        // This call is not cancelled with the request. Otherwise the master could start a backup whose id never arrives
-        // here, and EndBackupAsync needs that id.
+        // This call gets no cancellation token. After a cancellation, the master could have started a backup whose id
+        // never arrives here. Without the id, EndBackupAsync could not end that backup.
         BackupStart start = await nodes.StartBackupAsync();
         if (start.Outcome != BackupOutcome.Started)
         {

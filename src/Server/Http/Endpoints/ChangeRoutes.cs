@@ -67,8 +67,8 @@ internal sealed partial class ChangeRoutes(
         return ServeWithinLimitsAsync(context, since, filter, isLive: live != "false");
     }
 
-    // Limits the filter to the keys that the request's bearer token may read. Returns the error if that leaves no key,
-    // or null.
+    // Limits the filter to the keys that the request's bearer token may read. Returns an error if the bearer token may
+    // read none of the filter's keys; otherwise null.
     private static ApiProblem? NarrowToTokenPrefix(HttpContext context, ref ChangeFilter filter)
     {
         if (filter.IsKey)
@@ -155,7 +155,7 @@ internal sealed partial class ChangeRoutes(
             return;
         }
 
-        // Streams of changes also share a second limit with the subscribers of the Redis protocol.
+        // A second limit, ConnectionLimit.MaxSubscribers, counts streams of changes and Redis subscribers together.
         if (!connections.TryAddSubscriber())
         {
             Interlocked.Decrement(ref _openStreams);
@@ -170,8 +170,9 @@ internal sealed partial class ChangeRoutes(
         }
         catch (OperationCanceledException)
         {
-            // The client disconnected, the stream was evicted, or this process is stopping. If the response has
-            // started, this call aborts it. So a client can read the message only in the last case.
+            // The client disconnected, the stream was evicted, or this process is stopping. The text below names only
+            // the stop, because after the other two causes no client reads the text: the client is gone, or the
+            // response has started and WriteUnavailableAsync aborts it.
             await ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, "this process is stopping");
         }
         finally
@@ -216,7 +217,8 @@ internal sealed partial class ChangeRoutes(
     )
     {
         // The first read only decides the status code, so its page is released unsent. The stream then reads from the
-        // same position, and usually finds that page in the cache. Without a timeout, the page cannot be null.
+        // same position, and usually finds that page in the cache. ReadAsync returns null only after a timeout, and
+        // this call has none.
         FeedPage? firstPage = await source.ReadAsync(wait: TimeSpan.Zero, Timeout.InfiniteTimeSpan);
         ChangesResult first = firstPage!.Result;
         source.Release();
@@ -278,7 +280,8 @@ internal sealed partial class ChangeRoutes(
             bool isComplete = await stream.RunAsync(until, cancellationToken);
             if (!isComplete)
             {
-                // A clean end would mean that the client has all changes.
+                // Break the connection. After a clean end of the response, the client would assume that it has all
+                // changes.
                 context.Abort();
             }
         }

@@ -8,21 +8,23 @@ using Microsoft.AspNetCore.Routing.Matching;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary>
-/// Makes routing exact. ASP.NET's routing ignores the case and a final slash, so <c>GET /v1/kv/</c> with an empty key
-/// would return a listing. The policy also keeps <c>POST /{key}</c>, which matches every path, from storing a key whose
-/// first segment belongs to another route. Thread-safe.
+/// Makes routing exact. ASP.NET's routing ignores upper and lower case and a final slash. So <c>GET /v1/kv/</c>, a read
+/// of an empty key, would return the listing of <c>GET /v1/kv</c>. This policy also restricts <c>POST /{key}</c>, whose
+/// pattern matches every path: that route does not serve a path whose first segment belongs to another route.
+/// Thread-safe.
 /// </summary>
 internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPolicy, IEndpointSelectorPolicy
 {
-    /// <summary>The route whose whole path is the key.</summary>
+    /// <summary>The pattern of the route <c>POST /{key}</c>, whose whole path is the key.</summary>
     public const string RootKeyPattern = "/{**key}";
 
-    private static readonly string[] ReservedForLaterRoutes = ["docs", "orleans"];
+    private static readonly string[] SegmentsOfFutureRoutes = ["docs", "orleans"];
 
     /// <inheritdoc/>
     public override int Order => 0;
 
-    // All routes but the fallback, which answers unmatched requests and is the only route without HTTP methods.
+    // All routes except the fallback route. The fallback answers unmatched requests, and is the only route without HTTP
+    // methods.
     private RouteEndpoint[] Routes => field ??= FindRoutes();
 
     // POST /{key} does not serve a path that begins with one of these segments, like "v1" or "health".
@@ -50,7 +52,9 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
         return Task.CompletedTask;
     }
 
-    /// <summary>Answers a request that no route serves: 405 if its path has other methods, otherwise 404.</summary>
+    /// <summary>
+    /// Answers a request that no route serves: 405 if a route serves the same path with another method, otherwise 404.
+    /// </summary>
     public Task RefuseAsync(HttpContext context)
     {
         HttpRequest request = context.Request;
@@ -76,7 +80,7 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
 
     private HashSet<string> FindReservedSegments()
     {
-        var segments = new HashSet<string>(ReservedForLaterRoutes, StringComparer.OrdinalIgnoreCase);
+        var segments = new HashSet<string>(SegmentsOfFutureRoutes, StringComparer.OrdinalIgnoreCase);
         foreach (string pattern in Routes.Select(PatternOf))
         {
             if (pattern != RootKeyPattern)
@@ -120,20 +124,21 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
             return true;
         }
 
-        // A path without the slash before the key matches too, with an empty key: "/get" matches "/get/{**key}". The
-        // exception is a path that is a route of its own, like "/v1/kv".
+        // A path without the slash before the key matches too, with an empty key: "/get" matches "/get/{**key}". This
+        // does not apply if the path is a route of its own, like "/v1/kv".
         string patternBeforeSlash = pattern[..(keyStart - 1)];
         return path == patternBeforeSlash && !Routes.Select(PatternOf).Contains(path);
     }
 
-    // Returns true if the path begins with a reserved segment. It reads the path as a lenient server would: decoded, in
-    // upper or lower case, and with "//", "." and ".." resolved. Otherwise a misspelled request like "POST
+    // Returns true if the path begins with a reserved segment. Interprets the path as a lenient server would: decoded,
+    // in upper or lower case, and with "//", "." and ".." resolved. Otherwise a misspelled request like "POST
     // //V1/cluster/backup" would store a key and report success.
     private bool IsReserved(string path)
     {
         if (!PercentDecoder.TryDecode(path.AsSpan(1), plusIsSpace: false, "the key", out string key, out _))
         {
-            // Check the raw path instead. If it is not reserved, the route's handler reports the invalid key.
+            // The path cannot be decoded, so check the raw path. If the raw path is not reserved, PlainRoutes.PostAsync
+            // reports the invalid key.
             key = path;
         }
 

@@ -7,13 +7,17 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace Diststore.Server.Http.Endpoints;
 
-/// <summary><c>/health/live</c> and <c>/health/ready</c>, and the check of readiness.</summary>
+/// <summary>
+/// Serves <c>/health/live</c> and <c>/health/ready</c>. This class is also the health check that decides readiness.
+/// </summary>
 internal sealed class HealthRoutes(INodeAccess nodes) : IHealthCheck
 {
-    /// <summary>Runs no check: a process that answers is alive.</summary>
+    /// <summary>The options of <c>/health/live</c>. They select no check: a process that answers is alive.</summary>
     public static HealthCheckOptions Liveness => new() { Predicate = static _ => false, ResponseWriter = WriteAsync };
 
-    /// <summary>Runs the only registered check, <see cref="CheckHealthAsync"/>.</summary>
+    /// <summary>
+    /// The options of <c>/health/ready</c>. They select the only registered check, <see cref="CheckHealthAsync"/>.
+    /// </summary>
     public static HealthCheckOptions Readiness => new() { ResponseWriter = WriteAsync };
 
     /// <inheritdoc/>
@@ -24,8 +28,8 @@ internal sealed class HealthRoutes(INodeAccess nodes) : IHealthCheck
             return Task.FromResult(HealthCheckResult.Unhealthy(reason));
         }
 
-        // A cluster that refuses writes still serves reads. "Degraded" gives the status 200, so load balancers keep the
-        // node.
+        // A cluster that refuses writes still serves reads. "Degraded" gives the status 200, so load balancers go on
+        // sending requests to this process.
         if (nodes.Availability.Reason is { } notWritableReason)
         {
             return Task.FromResult(HealthCheckResult.Degraded($"ok, but not writable: {notWritableReason}"));

@@ -58,8 +58,8 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
         return context.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody;
     }
 
-    // Creates the write from the method and the query. It has no value yet, which means a delete; PutAsync adds the
-    // value of a PUT.
+    // Creates the write from the method and the query. The write's Value is null here. For DELETE it stays null, which
+    // makes the write a delete. For PUT, PutAsync sets the value later.
     private static bool TryReadOperation(
         string method,
         string key,

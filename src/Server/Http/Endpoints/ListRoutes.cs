@@ -16,8 +16,8 @@ internal sealed class ListRoutes(IDiststore diststore)
 {
     private const int DefaultLimit = 100;
 
-    // Estimates the size of the JSON around the list of keys, and also that of one listed key without its value. It
-    // only sets the first capacity of a buffer.
+    // A rough size in bytes, used both for the JSON around the list of keys and for the JSON of one listed key without
+    // its value. The estimate only sets the initial capacity of a buffer.
     private const int OverheadBytes = 128;
 
     public Task InvokeAsync(HttpContext context, RequestTarget target)
@@ -57,7 +57,7 @@ internal sealed class ListRoutes(IDiststore diststore)
         }
 
         // A listing is either normal or strong. If the request asks for any consistency but the default, such as a
-        // maximum age, it gets a strong listing, which meets every such requirement.
+        // maximum age, the listing is strong, because a strong listing meets every requirement of freshness.
         return ListAsync(context, new ListQuery(prefix, after, limit, IsStrong: !readOptions.AcceptsAnyCopy, fields));
     }
 

@@ -116,7 +116,8 @@ internal sealed class MultiGetRoutes(
     }
 
     // Reserves memory for the largest possible body and for Kestrel's buffer, before it creates the body. If the memory
-    // is not available, the keys are read again after a wait, so the waiting request holds no values.
+    // is not available, drops the result, so that the request holds no values while it waits for memory. MemoryWait
+    // then reads the keys again.
     private async Task SendLargeAsync(
         HttpContext context,
         MultiGetRequest query,
@@ -134,7 +135,7 @@ internal sealed class MultiGetRoutes(
 
         ReadOnlyMemory<byte> body = JsonText.WriteObject(json => WriteEntries(json, query.Keys, result), maxBodyBytes);
 
-        // The real size is known now, so release what was reserved in excess.
+        // The real size of the body is known now, so release the unused part of the reservation.
         lease.Release(maxBodyBytes - body.Length);
         await ResponseWriter.SendAsync(context, body, lease);
     }
@@ -172,7 +173,7 @@ internal sealed class MultiGetRoutes(
     }
 
     // Returns an upper bound for the size of an entry's JSON. The sum of these bounds fits into an int, because a
-    // response has at most about 20 MiB, or one value of the maximum size.
+    // response has either at most about 20 MiB, or only a single value.
     private static int MaxJsonBytes(string key, Entry? entry)
     {
         if (entry is null)

@@ -13,8 +13,9 @@ using Microsoft.Extensions.Hosting;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary>
-/// <c>GET /list</c>: streams all keys of one node. It reads the next page when the client has read the page before.
-/// Each page reserves memory in the <see cref="MemoryLimiter"/>, which disconnects slow clients when memory is scarce.
+/// <c>GET /list</c>: streams all keys of one node. The next page of keys is fetched from the node only after the
+/// previous page has been sent. Each page reserves memory in the <see cref="MemoryLimiter"/>, which disconnects slow
+/// clients when memory is scarce.
 /// </summary>
 internal sealed class NodeKeyRoutes(
     INodeAccess nodes,
@@ -35,8 +36,8 @@ internal sealed class NodeKeyRoutes(
     private const int LastBeforeSurrogates = 0xD7FF;
     private const int FirstAfterSurrogates = 0xE000;
 
-    // The maximum wait for the memory of a page. It is longer than the limiter needs to detect and disconnect slow
-    // clients, whose memory then becomes free.
+    // The maximum wait for the memory of a page. The MemoryLimiter needs at least one RateWindow to detect and
+    // disconnect slow clients. This wait is longer, so that the memory of such clients becomes free in time.
     private static readonly TimeSpan MemoryTimeout = 3 * MemoryLimiter.RateWindow;
 
     private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(200);
@@ -69,8 +70,9 @@ internal sealed class NodeKeyRoutes(
         }
         catch (Exception exception) when (exception is OperationCanceledException or ClientTooSlowException)
         {
-            // The client disconnected or reads nothing, or this process is stopping. If the response has started, this
-            // call aborts it. So a client can read the message only in the last case.
+            // The client disconnected or reads nothing, or this process is stopping. The text below names only the
+            // stop, because a client that has disconnected or reads nothing never sees the text. If the response has
+            // started, WriteUnavailableAsync aborts the connection instead.
             await ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, "this process is stopping");
         }
         finally
@@ -85,6 +87,8 @@ internal sealed class NodeKeyRoutes(
             context.RequestAborted,
             lifetime.ApplicationStopping
         );
+
+        // ChangeReadTimeout ends a response whose client reads nothing. Despite its name, it applies to listings too.
         var sink = new StreamSink(context.Response.BodyWriter, options.ChangeReadTimeout, time, ended.Token);
         PageStart? start = new PageStart(node, After: null);
         while (start is not null)
@@ -92,11 +96,12 @@ internal sealed class NodeKeyRoutes(
             // Each page has its own lease, so the listing holds no memory while it waits for memory.
             using MemoryLease lease = memory.Open(MemoryUse.Response);
 
-            // Responses can use only half of the memory limit, so a larger reservation would fail.
+            // The MemoryLimiter gives responses at most half of its MaxBytes, so a larger reservation would fail.
             long reservedBytes = Math.Min(PageBytes, memory.MaxBytes / 2);
             if (!await lease.AcquireAsync(reservedBytes, MemoryTimeout, ended.Token))
             {
-                // If the response has started, this aborts it. A clean end would mean that the client has all keys.
+                // If the response has started, Problems.WriteAsync aborts the connection. After a clean end, the client
+                // would assume that it has all keys.
                 await Problems.WriteAsync(context, ApiProblem.Busy);
                 return;
             }
@@ -128,7 +133,7 @@ internal sealed class NodeKeyRoutes(
 
         if (page.Outcome != KeysOutcome.Page)
         {
-            // If the response has started, this aborts it.
+            // If the response has started, Problems.WriteAsync aborts the connection.
             await Problems.WriteAsync(context, ToProblem(page, start.Node));
             return null;
         }
@@ -175,12 +180,14 @@ internal sealed class NodeKeyRoutes(
 
         await sink.WriteAsync(lines.WrittenMemory);
 
-        // The lease ends after this page. Flush first, so that the wait for a slow client still counts against it.
+        // ServeAsync disposes of the lease after this page. Flush before that, so that the page's memory stays reserved
+        // while a slow client reads the rest.
         await sink.FlushAsync();
     }
 
-    // Reads a page after the first one, and retries while the node is busy. A failure would abort the response, which
-    // has started. So without retries, the load of new listings could break those that are under way.
+    // Reads a page after the first one, and retries while the node is busy. The response has already started, so a
+    // failed read would abort the connection. Without retries, new listings that make the node busy could break the
+    // listings that are under way.
     private async ValueTask<KeysResult> ReadWithRetriesAsync(
         string? node,
         string after,
@@ -199,8 +206,9 @@ internal sealed class NodeKeyRoutes(
         return page;
     }
 
-    // Reads a page. If the request's token has a prefix, leaves out the keys without it, and ends the listing once it
-    // has passed all keys with it. A page may be empty although more keys follow.
+    // Reads a page. "prefix" is the key prefix to which the request's bearer token is limited, or null. If there is a
+    // prefix, the page has only keys that begin with the prefix, and its Next is null once no such key can follow. A
+    // page may be empty although more keys follow.
     private async ValueTask<KeysResult> ReadAsync(
         string? node,
         string? after,
@@ -216,10 +224,10 @@ internal sealed class NodeKeyRoutes(
         // WaitAsync is needed because a call to another node can ignore the cancellation token.
         Task<KeysResult> read = nodes.GetKeysAsync(node, after, cancellationToken).AsTask();
         KeysResult page = await read.WaitAsync(cancellationToken);
-        return prefix is null ? page : KeepPrefix(page, prefix);
+        return prefix is null ? page : KeepKeysWithPrefix(page, prefix);
     }
 
-    private static KeysResult KeepPrefix(KeysResult page, string prefix)
+    private static KeysResult KeepKeysWithPrefix(KeysResult page, string prefix)
     {
         string[] keys = Array.FindAll(page.Keys, key => key.StartsWith(prefix, StringComparison.Ordinal));
         bool isPastPrefix =
@@ -230,7 +238,7 @@ internal sealed class NodeKeyRoutes(
     }
 
     // Returns a text that sorts just before all keys with the prefix, so that the listing skips nearly all smaller
-    // keys. It decrements the last code point of the prefix, and appends the highest code point: "ab" becomes
+    // keys. The method decrements the last code point of the prefix, and appends the highest code point: "ab" becomes
     // "aa\U0010FFFF".
     private static string TextBefore(string prefix)
     {
@@ -254,8 +262,8 @@ internal sealed class NodeKeyRoutes(
     }
 
     /// <summary>
-    /// The start of a page. <c>Node</c> is the listed node; null for the one that handles the request. <c>After</c> is
-    /// the key after which the page starts; null for the first page.
+    /// The start of a page. <c>Node</c> is the node whose keys are listed; null for the node that handles the request.
+    /// <c>After</c> is the key after which the page starts; null for the first page.
     /// </summary>
     private readonly record struct PageStart(string? Node, string? After);
 }

@@ -12,9 +12,9 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary>
-/// The routes outside <c>/v1</c> that read and write values. The routes with "local" in their path use one node only:
-/// the one in the parameter <c>node</c>, or else the one that handles the request. Writes to <c>/local</c> change
-/// local-only entries, which are not replicated.
+/// The routes outside <c>/v1</c> that read and write values. The routes with "local" in their path use a single node:
+/// the node that the parameter <c>node</c> names, or else the node that handles the request. Writes to <c>/local</c>
+/// change local-only entries, which are not replicated.
 /// </summary>
 internal sealed class PlainRoutes(
     IDiststore diststore,

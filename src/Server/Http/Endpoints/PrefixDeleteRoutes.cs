@@ -92,7 +92,8 @@ internal sealed class PrefixDeleteRoutes(IDiststore diststore)
             return;
         }
 
-        // The log includes all deletes at this sequence. With it, the client can ask for reads that show them.
+        // No delete of this request has a higher sequence. The client can send this sequence as Diststore-Min-Sequence,
+        // so that a later read reflects the deletes.
         long sequence = result.Last.Sequence;
         if (sequence > 0)
         {

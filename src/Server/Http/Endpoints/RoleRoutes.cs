@@ -14,7 +14,7 @@ namespace Diststore.Server.Http.Endpoints;
 /// </summary>
 internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
 {
-    // The name of the parameter is "for".
+    // The error for an invalid query parameter "for", the duration of the maintenance.
     private static readonly string InvalidDurationMessage =
         $"the parameter for takes 1 to {MasterRegistry.MaxMaintenance.TotalSeconds:F0} seconds, "
         + "or 0 to end the maintenance";

@@ -17,7 +17,7 @@ internal static class Routes
 
     public static void Map(IEndpointRouteBuilder app)
     {
-        // A group with the empty prefix adds nothing to the paths. It gives all of its routes the same metadata.
+        // MapGroup("") adds nothing to the paths. Such a group only gives all of its routes the same metadata.
         RouteGroupBuilder api = app.MapGroup("");
 
         api.WithDisplayName(NameOf);
@@ -27,8 +27,9 @@ internal static class Routes
         MapAdministration(api.MapGroup("/v1/cluster").RequireAuthorization(RoleNames.Admin));
         MapOpenRoutes(api.MapGroup("").AllowAnonymous().WithKeys(KeySource.None));
 
-        // The fallback answers 404 or 405 if no route matches. It admits tokens with a prefix, and requests with an
-        // idempotency key. Otherwise those requests would get 403 or 400, which would hide that the route is wrong.
+        // The fallback answers 404 or 405 if no route matches. WithKeys admits bearer tokens that are limited to a key
+        // prefix, and WithIdempotencyKey admits requests with that header. Otherwise such requests would get 403 or
+        // 400, and the client would not learn that its route is wrong.
         app.MapFallback("{**path}", app.ServiceProvider.GetRequiredService<ExactMatcherPolicy>().RefuseAsync)
             .RequireAuthorization(RoleNames.Read)
             .WithKeys(KeySource.None)
@@ -55,9 +56,10 @@ internal static class Routes
         noKeys.MapMethods("/v1/access", GetOrHead, ServiceRoutes.AccessAsync);
         noKeys.MapPrometheusScrapingEndpoint("/metrics").WithMetadata(new HttpMethodMetadata(GetOrHead));
 
-        // The next routes describe the whole cluster. They have no WithKeys, so tokens with a prefix cannot use them.
+        // The next routes describe the whole cluster. They have no WithKeys, so a bearer token that is limited to a key
+        // prefix cannot use them.
         StatsRoutes stats = Create<StatsRoutes>(reads);
-        reads.MapMethods("/v1/activity", GetOrHead, stats.ShowProcessesAsync);
+        reads.MapMethods("/v1/activity", GetOrHead, stats.ShowStatsAsync);
         reads.MapMethods("/v1/hot", GetOrHead, stats.ShowHotKeysAsync);
         reads.MapMethods("/v1/events", GetOrHead, Create<EventRoutes>(reads).InvokeAsync);
     }
@@ -100,7 +102,7 @@ internal static class Routes
         open.MapMethods("/openapi/v1.json", GetOrHead, ServiceRoutes.OpenApiAsync);
         open.MapMethods("/", GetOrHead, DashboardRoutes.RedirectBrowserAsync);
 
-        // The placeholder is the path of a file here, and not the key of an entry.
+        // Despite its name, the placeholder "key" stands for the path of a file here.
         open.MapMethods("/ui/{**key}", GetOrHead, DashboardRoutes.CreateFileServer(open));
     }
 

@@ -9,7 +9,10 @@ using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Server.Http.Endpoints;
 
-/// <summary>The state of the cluster, the rights of a token, and the API's description.</summary>
+/// <summary>
+/// Serves the status of the cluster (<c>/v1/cluster</c>), the rights of a bearer token (<c>/v1/access</c>), and the
+/// OpenAPI document.
+/// </summary>
 internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
 {
     private static readonly byte[] OpenApi = ReadOpenApi();
@@ -27,7 +30,8 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
         ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, OpenApi, ignoresMemoryLimit: true);
 
     /// <summary>
-    /// Returns the masters' view and all live nodes. <c>Cache-Control: max-age=1</c> accepts a recent status.
+    /// Responds with the status of the cluster: the masters and all live nodes. A request with <c>Cache-Control:
+    /// max-age=1</c> may get a status that was fetched for an earlier request.
     /// </summary>
     public Task ClusterAsync(HttpContext context, RequestTarget target)
     {
@@ -45,7 +49,8 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
     }
 
     /// <summary>
-    /// Returns the rights of the request's token. If no tokens are configured, every client is an administrator.
+    /// Responds with the rights of the request's bearer token. If no tokens are configured, every client is an
+    /// administrator.
     /// </summary>
     public static Task AccessAsync(HttpContext context, RequestTarget target)
     {
@@ -64,7 +69,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
         );
     }
 
-    /// <summary>Returns the current status of the cluster.</summary>
+    /// <summary>Fetches the current status of the cluster, and responds with it.</summary>
     public static Task ShowClusterAsync(HttpContext context, INodeAccess nodes) =>
         ShowClusterAsync(context, nodes, nodes.GetStatusAsync().AsTask(), ToJson);
 

@@ -13,22 +13,22 @@ internal sealed class StatsRoutes(IClusterStats cluster)
 {
     private const int DefaultLimit = 20;
 
-    private readonly SharedBody<ClusterStats> _processesBody = new(ProcessesToJson);
+    private readonly SharedBody<ClusterStats> _statsBody = new(StatsToJson);
 
-    private static readonly ApiProblem NoAnswer = new(
+    private static readonly ApiProblem NoNodeResponds = new(
         StatusCodes.Status503ServiceUnavailable,
         ProblemType.NotKnown,
         "no node responds"
     );
 
-    public Task ShowProcessesAsync(HttpContext context, RequestTarget target)
+    public Task ShowStatsAsync(HttpContext context, RequestTarget target)
     {
         if (!target.HasNoParameters(out string? problem))
         {
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        return ShowProcessesAsync(context);
+        return ShowStatsAsync(context);
     }
 
     public Task ShowHotKeysAsync(HttpContext context, RequestTarget target)
@@ -45,13 +45,13 @@ internal sealed class StatsRoutes(IClusterStats cluster)
         return ShowHotKeysAsync(context, limit);
     }
 
-    private async Task ShowProcessesAsync(HttpContext context)
+    private async Task ShowStatsAsync(HttpContext context)
     {
         ClusterStats stats = await cluster.GetStatsAsync();
-        await RespondAsync(context, stats.Node, () => _processesBody.Get(stats));
+        await RespondAsync(context, stats.Node, () => _statsBody.Get(stats));
     }
 
-    private static byte[] ProcessesToJson(ClusterStats stats)
+    private static byte[] StatsToJson(ClusterStats stats)
     {
         IEnumerable<ProcessBody> processes = stats
             .Members.OrderBy(static member => member.IsGateway)
@@ -93,22 +93,24 @@ internal sealed class StatsRoutes(IClusterStats cluster)
         IEnumerable<HotKey> keys = hot
             .Keys.Take(limit)
             .Select(static key => key with { ReadsPerSecond = RoundRate(key.ReadsPerSecond) });
-        IEnumerable<RankHolders> ranks = hot.Ranks.Select(static rank =>
-            rank with
-            {
-                Nodes = Math.Round(rank.Nodes, 2),
-            }
-        );
+        IEnumerable<RankHolders> ranks = hot.Ranks.Select(RoundAverage);
         var response = new HotKeysResponse(hot.Node, HotKeys.WindowSeconds, RoundRate(hot.ReadsPerSecond), keys, ranks);
         return JsonText.Serialize(response);
     }
+
+    // RankHolders.Nodes is an average: the number of nodes that hold a key, over the keys in a range of popularity.
+    private static RankHolders RoundAverage(RankHolders holders) =>
+        holders with
+        {
+            Nodes = Math.Round(holders.Nodes, 2),
+        };
 
     private static Task RespondAsync(HttpContext context, string node, Func<byte[]> createBody)
     {
         // The name of the node that collected the stats is empty if no node has answered.
         if (node.Length == 0)
         {
-            return Problems.WriteAsync(context, NoAnswer);
+            return Problems.WriteAsync(context, NoNodeResponds);
         }
 
         return ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, createBody(), node, ignoresMemoryLimit: true);

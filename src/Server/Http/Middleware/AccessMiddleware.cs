@@ -9,9 +9,10 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Diststore.Server.Http.Middleware;
 
 /// <summary>
-/// Runs after ASP.NET's authorization has checked the role of the bearer token. Limits a request to the keys with the
-/// token's prefix. If the token is revoked, aborts its running requests on the routes that ask for that. Also refuses
-/// an idempotency key on a route that does not support one.
+/// Runs after ASP.NET's authorization has checked the role of the bearer token. If the token has a key prefix, limits
+/// the request to the keys that begin with that prefix. If the token is revoked while the request runs, aborts the
+/// request, but only on a route with <c>RouteMetadata.AbortedOnRevocation</c>. Also refuses an idempotency key on a
+/// route that does not support one.
 /// </summary>
 internal sealed class AccessMiddleware(RequestDelegate next, TokenAuthenticator tokens, AuditLog audit)
 {

@@ -20,7 +20,7 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
 
         if (RequestTrace.Current is { } span && IsUnauthenticatedFailure(context))
         {
-            // Drop the trace. Otherwise a client without a token could flood the collector of traces.
+            // Drop the trace. Otherwise a client without a bearer token could flood the collector of traces.
             span.IsAllDataRequested = false;
             span.ActivityTraceFlags &= ~ActivityTraceFlags.Recorded;
         }
@@ -37,7 +37,8 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
         && !tokens.AllowsEveryRequest
         && TokenPrincipal.Of(context) is null;
 
-    // Replaces spaces, control characters and non-ASCII characters, so that a query cannot forge fields of the line.
+    // Replaces spaces, control characters and non-ASCII characters, so that a query cannot forge fields of the audit
+    // line.
     private static string ReplaceInvisible(ReadOnlySpan<char> query)
     {
         var text = new StringBuilder(query.Length);
@@ -66,7 +67,7 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
         ReadOnlySpan<char> query = RequestTarget.Of(context).Query;
         if (!isRefused && RolePolicies.Of(route) == RoleNames.Admin && !query.IsEmpty)
         {
-            // The parameters of an administrative request say what it does.
+            // The query is logged too, because the route alone does not show, for example, which node was meant.
             routeText += $"?{ReplaceInvisible(query)}";
         }
 

@@ -9,8 +9,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Http.Middleware;
 
 /// <summary>
-/// Turns an exception into an error response. ASP.NET's exception handler would log an error for each client that
-/// disconnects during a response.
+/// Turns an exception into an error response. ASP.NET's own exception handler is not used, because it would log an
+/// error for each client that disconnects during a response.
 /// </summary>
 internal sealed partial class ErrorMiddleware(
     RequestDelegate next,
@@ -52,8 +52,8 @@ internal sealed partial class ErrorMiddleware(
                     ClosesConnection: true
                 );
             case OperatorRefusedException:
-                // This process is a gateway. It has accepted the token of an administrative request and passed the
-                // request on, but the node has refused that token.
+                // This process is a gateway. The gateway has accepted the bearer token of an administrative request and
+                // passed the request on to a node, but the node has refused the token.
                 return ApiProblem.Forbidden(exception.Message);
             case StoreFailedException:
                 // The node has logged the failure and is stopping.

@@ -65,7 +65,7 @@ internal sealed class HttpInstruments
 
     private Measurement<long> MeasureWrites(string tokenName, long writes)
     {
-        // The empty name stands for the writes without a token.
+        // RequestStats counts the writes without a bearer token under the empty name.
         if (tokenName.Length == 0)
         {
             return new Measurement<long>(writes, _nodeTag);

@@ -6,7 +6,8 @@ namespace Diststore.Server.Http.Middleware;
 
 /// <summary>
 /// Repeats a read whose response did not fit into the memory limit. The handler of such a read returns without a
-/// response, and leaves a <see cref="MemoryWait"/> in the request. That waits for memory and runs the read again.
+/// response, and leaves a <see cref="MemoryWait"/> in the features of the request. <see cref="MemoryWait.ServeAsync"/>
+/// then waits for memory and runs the read again.
 /// </summary>
 internal sealed class MemoryWaitMiddleware(RequestDelegate next, MemoryLimiter memory)
 {

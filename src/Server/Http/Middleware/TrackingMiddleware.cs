@@ -30,7 +30,8 @@ internal sealed class TrackingMiddleware(
         return ServeAsync(context, connection);
     }
 
-    // This is a separate method because of its closure. In InvokeAsync, HTTP/1.1 requests would allocate it too.
+    // This is a separate method because its lambda needs a closure. If the lambda were in InvokeAsync, HTTP/1.1
+    // requests would allocate the closure too.
     private Task ServeHttp2Async(HttpContext context, TrackedConnection connection, Http2Requests requests) =>
         requests.ServeAsync(context, streamContext => ServeAsync(streamContext, connection));
 
@@ -89,7 +90,7 @@ internal sealed class TrackingMiddleware(
         }
 
         // The duration and the key are recorded only for a sample of the requests. The weight is the number of requests
-        // that this one represents; 0 if it is not in the sample.
+        // that this request represents; 0 if this request is not in the sample.
         int weight = stats.NextWeight(isWrite);
         if (weight > 0)
         {

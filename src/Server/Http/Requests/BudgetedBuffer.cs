@@ -19,19 +19,19 @@ internal enum BufferResult
 
 /// <summary>
 /// Collects a request's body in <i>segments</i> (arrays), and reserves their memory in <paramref name="lease"/> before
-/// it allocates them. The first segment starts with <see cref="FirstBytes"/> and doubles up to
+/// allocating them. The size of the first segment starts at <see cref="FirstBytes"/> and doubles up to
 /// <see cref="MemoryLimiter.StepBytes"/>, so that a slow client holds little memory. Each later segment has
 /// <see cref="MemoryLimiter.StepBytes"/>. If <paramref name="expectedBytes"/>, the request's Content-Length, is known
 /// and fits into one segment, that segment becomes the result without a copy.
 /// </summary>
 internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expectedBytes) : IDisposable
 {
-    /// <summary>The initial size in bytes, unless a shorter body is expected.</summary>
+    /// <summary>The initial size of the first segment in bytes, unless a shorter body is expected.</summary>
     public const int FirstBytes = 4 * 1024;
 
     private readonly List<byte[]> _segments = [];
-    private readonly bool _fitsOneSegment = expectedBytes <= MemoryLimiter.StepBytes; // false if unknown
-    private int _firstSegmentSize; // bytes; an array from the pool can be longer
+    private readonly bool _fitsOneSegment = expectedBytes <= MemoryLimiter.StepBytes; // false if expectedBytes is null
+    private int _firstSegmentSize; // the bytes that may be used; the rented array itself can be longer
     private int _usedInLastSegment; // bytes
 
     /// <summary>The number of bytes that were added.</summary>
@@ -71,7 +71,10 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
         return BufferResult.Done;
     }
 
-    /// <summary>Returns all bytes and releases the unused part of the reservation. Call it once, at the end.</summary>
+    /// <summary>
+    /// Returns all bytes and releases the unused part of the reservation. Call this method once, after the last
+    /// <see cref="Append"/>.
+    /// </summary>
     public byte[] ToArray()
     {
         if (IsFirstSegmentTheResult && Length > 0 && Length == _firstSegmentSize)
@@ -79,9 +82,9 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
             return _segments[0];
         }
 
-        // The lease does not cover this array in addition to the segments. Both exist together only until the caller
-        // disposes of this buffer, without an await between. So each running thread exceeds the limit by one body at
-        // most.
+        // No memory is reserved for this copy. The copy and the segments exist together only until the caller disposes
+        // of this buffer, and the caller does not await before that. So the memory limit is exceeded by at most one
+        // body for each running thread.
         byte[] all = new byte[Length];
         int copied = 0;
         long reserved = 0;

@@ -13,7 +13,9 @@ internal static class ConditionalHeaders
     public static bool HasCondition(IHeaderDictionary headers) =>
         headers.IfMatch.Count > 0 || headers.IfNoneMatch.Count > 0;
 
-    /// <summary>Parses the condition of a request. It is null if the request has none.</summary>
+    /// <summary>
+    /// Parses the condition of a request. <paramref name="condition"/> is null if the request has neither header.
+    /// </summary>
     public static bool TryRead(
         IHeaderDictionary headers,
         out Condition? condition,
@@ -76,8 +78,8 @@ internal static class ConditionalHeaders
             return false;
         }
 
-        // A tag that is not a version can match no entry, so it is left out. So is the version zero, which all
-        // local-only entries have.
+        // An entity tag that is not a version can match no entry, and is left out. The version zero is left out too,
+        // because all local-only entries share that version.
         var versions = new List<LogPosition>();
         foreach (EntityTagHeaderValue tag in tags)
         {
@@ -111,7 +113,8 @@ internal static class ConditionalHeaders
             return false;
         }
 
-        // tag.Tag is a segment of the whole header, so the text before it shows how the client wrote the "W/".
+        // tag.Tag is a segment of the whole header, so the text before it shows how the client wrote the marker of a
+        // weak tag.
         ReadOnlySpan<char> textBeforeTag = tag.Tag.Buffer.AsSpan(0, tag.Tag.Offset);
         return !tag.IsWeak || textBeforeTag.EndsWith("W/", StringComparison.Ordinal);
     }

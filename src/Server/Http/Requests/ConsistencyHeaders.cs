@@ -21,14 +21,14 @@ internal static class ConsistencyHeaders
     public const string Consistency = "consistency";
 
     /// <summary>
-    /// The header with which a client reads its own write: it holds the <see cref="KnownHeaders.Sequence"/> from the
-    /// response to that write. The result of the read must then include the write.
+    /// The request header with which a client makes sure that a read reflects an earlier write. Its value is the
+    /// <see cref="KnownHeaders.Sequence"/> from the response to that write.
     /// </summary>
     public const string MinSequence = "Diststore-Min-Sequence";
 
     private const string NoCache = "no-cache";
 
-    /// <summary>Parses the headers, and the query of a route without other parameters.</summary>
+    /// <summary>Parses the headers and the query, for a route whose only parameter is <c>consistency</c>.</summary>
     public static bool TryRead(
         IHeaderDictionary headers,
         RequestTarget target,
@@ -55,7 +55,7 @@ internal static class ConsistencyHeaders
         options = new ReadOptions(scope);
         problem = null;
 
-        // Most requests have none of these headers.
+        // A shortcut: most requests have neither the parameter nor any of the three headers.
         bool hasMinSequence = headers.TryGetValue(MinSequence, out StringValues minSequence);
         if (consistency is null && !hasMinSequence && headers.CacheControl.Count == 0 && headers.Pragma.Count == 0)
         {
@@ -98,8 +98,9 @@ internal static class ConsistencyHeaders
 
         if (!NameValueHeaderValue.TryParseStrictList(header, out IList<NameValueHeaderValue>? directives))
         {
-            // A malformed header gets a strong read, which meets whatever the client meant. A header with only commas
-            // and white space does not parse either, but it asks for nothing, so it gets a normal read.
+            // With a malformed header the read is strong, which satisfies any freshness that the client may have meant.
+            // A header with only commas and white space also fails to parse, but asks for nothing, so the read stays
+            // normal.
             bool isMalformed = header.ToString().AsSpan().ContainsAnyExcept(" \t,");
             return options with { IsStrong = isMalformed };
         }
@@ -143,8 +144,8 @@ internal static class ConsistencyHeaders
     // If a directive is repeated, its strictest value applies.
     private static TimeSpan Min(TimeSpan? earlier, TimeSpan next) => earlier < next ? earlier.Value : next;
 
-    // An invalid number counts as 0, the strictest (RFC 9111, section 4.2.1). One that is too large counts as the
-    // maximum (section 1.2.2).
+    // An invalid number counts as 0, the strictest value (RFC 9111, section 4.2.1). A number that is too large counts
+    // as TimeSpan.MaxValue (section 1.2.2).
     private static TimeSpan ParseSeconds(StringSegment argument)
     {
         ReadOnlySpan<char> digits = HeaderUtilities.RemoveQuotes(argument).AsSpan();

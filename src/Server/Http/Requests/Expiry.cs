@@ -3,8 +3,8 @@ using System.Globalization;
 
 namespace Diststore.Server.Http.Requests;
 
-/// <summary>The expiry that a request sets. A value without time to live and expiry time never expires.</summary>
-/// <param name="Duration">The time to live, from the write on.</param>
+/// <summary>The expiry that a request sets. If both members are null, the entry never expires.</summary>
+/// <param name="Duration">The time to live, counted from the time of the write.</param>
 /// <param name="At">The expiry time, by the clock of the primary.</param>
 internal readonly record struct Expiry(TimeSpan? Duration, DateTimeOffset? At)
 {
@@ -59,7 +59,7 @@ internal readonly record struct Expiry(TimeSpan? Duration, DateTimeOffset? At)
         return TryParse(ttl == Never ? null : ttl, expiresAt, out expiry, out problem);
     }
 
-    /// <summary>Parses a time in the format of RFC 3339. The result is null if the text is null.</summary>
+    /// <summary>Parses a time in the format of RFC 3339. <paramref name="time"/> is null if the text is null.</summary>
     public static bool TryParseTime(string? text, out DateTimeOffset? time, [NotNullWhen(false)] out string? problem)
     {
         time = null;

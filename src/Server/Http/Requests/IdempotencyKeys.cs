@@ -14,9 +14,9 @@ namespace Diststore.Server.Http.Requests;
 
 /// <summary>
 /// Parses the header <c>Idempotency-Key</c> (draft-ietf-httpapi-idempotency-key-header). A repeated write with the same
-/// idempotency key is not done again, and gets the response of the first one. The header's value is a quoted string
-/// (RFC 9651, section 3.3.3); the client may omit the quotes if it uses only <see cref="UnquotedCharacters"/>.
-/// <c>Idempotency-Lifetime</c> says how long the client may repeat the write. <c>Idempotency-Position</c> has a
+/// idempotency key is not done again, and gets the response of the first write. The header's value is a quoted string
+/// (RFC 9651, section 3.3.3); the quotes may be omitted if the value has only <see cref="UnquotedCharacters"/>.
+/// <c>Idempotency-Lifetime</c> says for how long the client may repeat the write. <c>Idempotency-Position</c> has a
 /// committed position from before the client's first attempt. This class also creates the
 /// <see cref="IdempotencyToken"/>, which identifies the request at the primary.
 /// </summary>
@@ -25,7 +25,8 @@ internal static class IdempotencyKeys
     private const int MaxCharacters = 255;
     private const int MaxLifetimeSeconds = 300;
 
-    // The value of Idempotency-Position from a client that has no position yet. The response gives it one.
+    // The value of Idempotency-Position from a client that has no position yet. The response then contains a position
+    // for the client's next attempt.
     private const string NoPosition = "none";
 
     private static readonly SearchValues<char> UnquotedCharacters = SearchValues.Create(
@@ -66,9 +67,9 @@ internal static class IdempotencyKeys
 
     /// <summary>
     /// Returns the idempotency token for a write of one entry, or null if the request has no idempotency key. The
-    /// token's fingerprint is a hash by which the primary detects that an idempotency key is reused for another
-    /// request. It covers the method, the entry's key, the parsed parameters and conditions, the media type and the
-    /// value.
+    /// idempotency token contains a <i>fingerprint</i>, a hash by which the primary detects that an idempotency key is
+    /// reused for another request. The fingerprint covers the method, the entry's key, the parsed parameters and
+    /// conditions, the media type and the value.
     /// </summary>
     public static IdempotencyToken? CreateToken(HttpRequest request, string? idempotencyKey, Write write)
     {
@@ -89,8 +90,8 @@ internal static class IdempotencyKeys
     }
 
     /// <summary>
-    /// Returns the idempotency token for a transaction, or null if the request has no idempotency key. The token's
-    /// fingerprint covers the method and the raw body.
+    /// Returns the idempotency token for a transaction, or null if the request has no idempotency key. The fingerprint
+    /// covers the method and the raw body.
     /// </summary>
     public static IdempotencyToken? CreateToken(HttpRequest request, string? idempotencyKey, byte[] body) =>
         idempotencyKey is null ? null : HashIntoToken(request, idempotencyKey, fingerprintTexts: [], body);
@@ -112,9 +113,9 @@ internal static class IdempotencyKeys
         Append(hash, body);
         byte[] fingerprint = hash.GetHashAndReset();
 
-        // A second hash gives the name of the idempotency record. It includes the id of the authenticated caller, so
-        // the idempotency keys of different callers cannot collide. For a caller from the tokens file, the id is its
-        // name, so its records stay valid when its bearer token is replaced.
+        // A second hash gives the name of the idempotency record. This hash includes TokenPrincipal.Id, so the
+        // idempotency keys of different callers cannot collide. For a caller in the tokens file, Id is the caller's
+        // name. So the caller's records are still found after the caller has got a new bearer token.
         Append(hash, request.HttpContext.User is TokenPrincipal principal ? principal.Id : []);
         Append(hash, Encoding.UTF8.GetBytes(idempotencyKey));
         return new IdempotencyToken(
@@ -187,7 +188,7 @@ internal static class IdempotencyKeys
             return "*";
         }
 
-        // A list without valid versions matches nothing. That differs from having no condition.
+        // A list without valid versions matches nothing, so its text must differ from the "" for an absent condition.
         if (match.Versions is [])
         {
             return "none";

@@ -7,20 +7,22 @@ namespace Diststore.Server.Http.Requests;
 
 /// <summary>
 /// Sends the write of an HTTP request. A write with an idempotency key must carry a committed position from before its
-/// first attempt. With it the primary can tell whether the request's idempotency record may have expired, and then
-/// refuses the write as outdated. This class supplies that position. Thread-safe.
+/// first attempt. From this position the primary can tell whether the request's idempotency record may have expired. If
+/// so, the primary refuses the write as outdated. This class supplies the position. Thread-safe.
 /// </summary>
 internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
 {
-    // A write that is refused as outdated is sent again with the current position, which the refusal contains. That
-    // position is itself outdated only if a new history has just begun, so three attempts are enough.
+    // A write that is refused as outdated is sent again with the current position, which the refusal contains. The
+    // position from a refusal can be outdated too, but only if a new history has just begun, so three attempts are
+    // enough.
     private const int MaxAttempts = 3;
 
     private readonly RecentPosition _recentPosition = new(time);
 
     /// <summary>
-    /// Sends the write. If the request has the header <c>Idempotency-Position</c>, uses that position, and the client
-    /// handles an outdated one. Otherwise uses a recent position that this process knows, and retries itself.
+    /// Sends the write. If the request has the header <c>Idempotency-Position</c>, uses the client's position, and
+    /// returns a refusal as outdated to the client. Otherwise uses a recent position that this process knows, and after
+    /// such a refusal sends the write again with a newer position.
     /// </summary>
     public ValueTask<WriteResult> WriteAsync(HttpContext context, Transaction transaction)
     {
@@ -59,8 +61,8 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
             position = result.Committed;
         }
 
-        // Every attempt was refused, so nothing was done. This client sends no positions and could not act on
-        // "outdated", so it gets an error that tells it to try again.
+        // Every attempt was refused, so nothing was done. A client that sends no Idempotency-Position cannot handle the
+        // outcome Outdated. So report Unavailable, which tells the client to try again.
         return result with
         {
             Outcome = WriteOutcome.Unavailable,

@@ -10,7 +10,7 @@ using Microsoft.Net.Http.Headers;
 
 namespace Diststore.Server.Http.Requests;
 
-/// <summary>Reads JSON request bodies. Refuses everything that the request type does not define.</summary>
+/// <summary>Reads JSON request bodies. Refuses every JSON member that the body's C# class does not define.</summary>
 internal static class JsonBody
 {
     /// <summary>The maximum length of a body in bytes.</summary>
@@ -19,9 +19,8 @@ internal static class JsonBody
     /// <summary>The maximum nesting of objects and arrays.</summary>
     public const int MaxDepth = 8;
 
-    // The maximum length of a JSON member's name. It is enough for all known names, even if they are escaped.
-    // CheckSyntax refuses a longer name before the serializer sees it, because the serializer would copy it up to ten
-    // times.
+    // The maximum length of a JSON member's name. All known names fit, even if they are escaped. CheckSyntax refuses a
+    // longer name before the serializer runs, because the serializer would make up to ten copies of the name.
     private const int MaxNameBytes = 100;
 
     private static readonly ApiProblem NotJson = new(
@@ -45,7 +44,9 @@ internal static class JsonBody
         },
     };
 
-    /// <summary>Reads a body. Returns it or the error. <paramref name="lease"/> holds its memory.</summary>
+    /// <summary>
+    /// Returns the bytes of a request's body, or an error. Reserves the body's memory in <paramref name="lease"/>.
+    /// </summary>
     public static async ValueTask<(byte[]? Body, ApiProblem? Error)> ReadAsync(HttpRequest request, MemoryLease lease)
     {
         if (!IsJson(request.ContentType))
@@ -63,7 +64,7 @@ internal static class JsonBody
         return await RequestBody.ReadAsync(request, MaxBytes, lease, ApiProblem.BodyTooLarge(MaxBytes));
     }
 
-    /// <summary>Converts a body. The error names the JSON path of the first invalid value.</summary>
+    /// <summary>Deserializes a body. The error names the JSON path of the first invalid value.</summary>
     public static bool TryParse<T>(
         ReadOnlySpan<byte> body,
         [NotNullWhen(true)] out T? value,
@@ -134,7 +135,8 @@ internal static class JsonBody
         }
     }
 
-    // Makes an explicit null in the JSON an error. Properties are nullable only so that their members can be omitted.
+    // Makes an explicit null in the JSON an error. The C# properties are nullable only so that the client can omit a
+    // JSON member.
     private static void RefuseNull(JsonTypeInfo type)
     {
         foreach (JsonPropertyInfo property in type.Properties)

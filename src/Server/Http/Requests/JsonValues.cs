@@ -8,8 +8,8 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Server.Http.Requests;
 
 /// <summary>
-/// Reads single values of JSON bodies. If a value has the wrong JSON type, the reader throws, and the serializer turns
-/// that into a <see cref="JsonException"/> with the value's path.
+/// Reads single values of JSON bodies. If a value has the wrong JSON type, <see cref="Utf8JsonReader"/> throws, and the
+/// serializer turns the exception into a <see cref="JsonException"/> with the value's path.
 /// </summary>
 internal static class JsonValues
 {
@@ -17,8 +17,8 @@ internal static class JsonValues
     private const int MaxEscapedTextBytes = 6 * KeyRules.MaxBytes;
 
     /// <summary>
-    /// Reads a string. Refuses one that is too long to be a key before it allocates it. No member of a request takes a
-    /// longer string, except values, which <see cref="ReadBase64"/> reads.
+    /// Reads a string. Checks the length first, so that a string that is too long to be a key is never allocated. Only
+    /// the member <c>value</c> may be longer than a key, and <see cref="ReadBase64"/> reads that member.
     /// </summary>
     public static string ReadText(ref Utf8JsonReader reader)
     {
@@ -33,8 +33,9 @@ internal static class JsonValues
     /// <summary>Reads Base64 with padding and without whitespace (RFC 4648, section 4).</summary>
     public static byte[] ReadBase64(ref Utf8JsonReader reader)
     {
-        // Base64 needs no JSON escapes, but some clients write its slash as "\/". Only then is the text unescaped.
-        // Base64.IsValid skips white space, so the comparison of the lengths below refuses that.
+        // Base64 needs no JSON escapes, but some clients write its slash as "\/". So the text is unescaped if it has
+        // escapes. Base64.IsValid accepts white space. The comparison of the lengths below detects and refuses white
+        // space.
         ReadOnlySpan<byte> text = reader.ValueIsEscaped
             ? Encoding.UTF8.GetBytes(reader.GetString()!)
             : reader.ValueSpan;
@@ -109,7 +110,9 @@ internal sealed class JsonValueConverter<T>(JsonValueReader<T> read) : JsonConve
         throw new NotSupportedException();
 }
 
-/// <summary>A JSON array that refuses null, invalid elements, and more than <paramref name="maxElements"/>.</summary>
+/// <summary>
+/// A JSON array that refuses null elements, invalid elements, and more than <paramref name="maxElements"/> elements.
+/// </summary>
 internal abstract class BoundedArray<T>(int maxElements) : Collection<T>
 {
     protected override void InsertItem(int index, T item)

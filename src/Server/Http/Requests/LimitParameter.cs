@@ -9,7 +9,8 @@ namespace Diststore.Server.Http.Requests;
 internal static class LimitParameter
 {
     /// <summary>
-    /// Parses a limit from 1 to <paramref name="max"/>. The result is the default if the text is null.
+    /// Parses a limit from 1 to <paramref name="max"/>. If the text is null, the limit is
+    /// <paramref name="defaultLimit"/>.
     /// </summary>
     public static bool TryParse(
         string? text,

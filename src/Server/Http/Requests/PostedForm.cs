@@ -13,8 +13,8 @@ using Microsoft.Net.Http.Headers;
 namespace Diststore.Server.Http.Requests;
 
 /// <summary>
-/// A form with the fields <c>key</c>, <c>value</c> and <c>ttl</c>. Unlike the framework's form reader, it refuses
-/// unknown fields and invalid UTF-8.
+/// A form with the fields <c>key</c>, <c>value</c> and <c>ttl</c>. Unlike ASP.NET's form reader,
+/// <see cref="ReadAsync"/> refuses unknown fields and invalid UTF-8.
 /// </summary>
 internal sealed record PostedForm(string Key, byte[] Value, string ContentType, TimeSpan? TimeToLive)
 {
@@ -27,7 +27,9 @@ internal sealed record PostedForm(string Key, byte[] Value, string ContentType, 
         $"this route takes a form: {UrlEncoded} or {Multipart} with the fields key and value"
     );
 
-    /// <summary>Reads a form. Returns it or the error. <paramref name="lease"/> holds its memory.</summary>
+    /// <summary>
+    /// Returns the form in a request's body, or an error. Reserves the form's memory in <paramref name="lease"/>.
+    /// </summary>
     public static async ValueTask<(PostedForm? Form, ApiProblem? Error)> ReadAsync(
         HttpRequest request,
         ServerOptions options,
@@ -93,8 +95,8 @@ internal sealed class FormFields(int maxValueBytes)
     private const int MaxBoundaryLength = 128;
     private const int MaxTtlBytes = 64;
 
-    // The name of a field is cut to this length, which exceeds that of every known name. An error message shows the cut
-    // name.
+    // The name of a URL-encoded field is cut to this length. Every known name is shorter, so the cut affects only the
+    // error message for an unknown field.
     private const int MaxNameBytes = 40;
 
     private readonly Dictionary<string, Field> _fields = [];
@@ -144,8 +146,8 @@ internal sealed class FormFields(int maxValueBytes)
             int count = 0;
             while (await reader.ReadNextSectionAsync() is { } section)
             {
-                // The length of a section is known only after it has been read. With offset and length, the field can
-                // be a slice of the body.
+                // Read the section to its end, because only then is its length known. The field's content is then a
+                // slice of "body", without a copy.
                 await section.Body.DrainAsync(CancellationToken.None);
                 ReadOnlyMemory<byte> content = body.AsMemory(
                     (int)section.BaseStreamOffset!.Value,
@@ -206,7 +208,7 @@ internal sealed class FormFields(int maxValueBytes)
         return (form, null);
     }
 
-    // If the separator is missing, all bytes are in the first part.
+    // If there is no separator, Before has all bytes.
     private static (Memory<byte> Before, Memory<byte> After) SplitAtFirst(Memory<byte> bytes, char separator)
     {
         int index = bytes.Span.IndexOf((byte)separator);
@@ -271,7 +273,8 @@ internal sealed class FormFields(int maxValueBytes)
             return null;
         }
 
-        // A field that is too long is not decoded. The empty text gets the same error as any invalid number.
+        // A field that is too long is not decoded but replaced by "", which TimeToLive.TryParse refuses like any
+        // invalid number.
         return ttl.Bytes.Length > MaxTtlBytes ? "" : Encoding.UTF8.GetString(ttl.Bytes.Span);
     }
 

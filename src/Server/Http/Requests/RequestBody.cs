@@ -11,7 +11,10 @@ namespace Diststore.Server.Http.Requests;
 /// <summary>Reads request bodies into memory.</summary>
 internal static class RequestBody
 {
-    /// <summary>Reads a value. Returns it or the error. <paramref name="lease"/> holds its memory.</summary>
+    /// <summary>
+    /// Reads a body that is the value of an entry. Returns the value or an error. Reserves the value's memory in
+    /// <paramref name="lease"/>.
+    /// </summary>
     public static ValueTask<(byte[]? Value, ApiProblem? Error)> ReadAsync(
         HttpRequest request,
         int maxBytes,
@@ -19,7 +22,7 @@ internal static class RequestBody
     ) => ReadAsync(request, maxBytes, lease, ApiProblem.ValueTooLarge(maxBytes));
 
     /// <summary>
-    /// Reads a body. Returns it or the error. The error for more than <paramref name="maxBytes"/> is
+    /// Returns the bytes of a body, or an error. The error for more than <paramref name="maxBytes"/> is
     /// <paramref name="tooLong"/>.
     /// </summary>
     public static async ValueTask<(byte[]? Value, ApiProblem? Error)> ReadAsync(
@@ -97,7 +100,8 @@ internal static class RequestBody
                     if (buffer.Length == 0)
                     {
                         // A client that has sent no byte of its body holds no memory, so the memory limiter's minimum
-                        // rate does not apply. It is disconnected only if the process is short of connections.
+                        // rate does not apply. Such a client is disconnected only if the process is short of
+                        // connections.
                         read = await reader.ReadAsync();
                     }
                     else
@@ -143,9 +147,9 @@ internal static class RequestBody
         return null;
     }
 
-    // Reads, and returns a result with IsCanceled if the memory limiter finds the client too slow. It uses
-    // CancelPendingRead and passes no cancellation token to ReadAsync. After a read that a token has cancelled, Kestrel
-    // would assume that the read is still in progress.
+    // Reads, and returns a result with IsCanceled if the memory limiter finds the client too slow. Uses
+    // CancelPendingRead instead of passing a cancellation token to ReadAsync. If a cancellation token ended the read,
+    // Kestrel would assume that the read is still in progress.
     private static async ValueTask<ReadResult> ReadAtMinimumRateAsync(PipeReader reader, MemoryLease lease)
     {
         await using CancellationTokenRegistration tooSlow = lease

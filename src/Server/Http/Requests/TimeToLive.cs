@@ -10,7 +10,7 @@ internal static class TimeToLive
     private static readonly string InvalidMessage =
         $"ttl must be a number of seconds above 0 and up to {Write.MaxTimeToLive.TotalSeconds:F0}";
 
-    /// <summary>Parses a time to live. The result is null if the text is null.</summary>
+    /// <summary>Parses a time to live. <paramref name="timeToLive"/> is null if the text is null.</summary>
     public static bool TryParse(string? text, out TimeSpan? timeToLive, [NotNullWhen(false)] out string? problem)
     {
         timeToLive = null;
@@ -39,7 +39,7 @@ internal static class TimeToLive
         return TryCreate(seconds, out timeToLive, out problem);
     }
 
-    /// <summary>Converts a number of seconds. Refuses one that is not positive or too large.</summary>
+    /// <summary>Converts a number of seconds. Refuses zero, negative numbers, and numbers above the maximum.</summary>
     public static bool TryCreate(decimal seconds, out TimeSpan? timeToLive, [NotNullWhen(false)] out string? problem)
     {
         timeToLive = null;
@@ -48,8 +48,8 @@ internal static class TimeToLive
             timeToLive = TimeSpan.FromTicks((long)(seconds * TimeSpan.TicksPerSecond));
         }
 
-        // timeToLive is still null if the number is out of range, and then the comparison is false. It tests the ticks
-        // and not the seconds, because a tiny positive number is rounded down to zero ticks.
+        // timeToLive is still null if the number is out of range, and then the comparison is false. The comparison uses
+        // timeToLive and not seconds, because a tiny positive number of seconds is rounded down to zero ticks.
         problem = timeToLive > TimeSpan.Zero ? null : InvalidMessage;
         return problem is null;
     }

@@ -89,7 +89,8 @@ internal sealed class ConditionBody
 
 /// <summary>
 /// An operation of a transaction. Exactly one of <see cref="Put"/>, <see cref="Delete"/>, <see cref="Add"/> and
-/// <see cref="Touch"/> is set, and holds the key. Add increases a number; touch changes only the expiry.
+/// <see cref="Touch"/> is set, and holds the key. <see cref="Add"/> adds to a stored number. <see cref="Touch"/>
+/// changes only the expiry.
 /// </summary>
 internal sealed class OperationBody
 {
@@ -106,7 +107,7 @@ internal sealed class OperationBody
     public TimeSpan? Ttl { get; init; }
     public DateTimeOffset? ExpiresAt { get; init; }
 
-    /// <summary>The amount that <see cref="Add"/> adds.</summary>
+    /// <summary>The amount to add, if <see cref="Add"/> is set.</summary>
     public long? By { get; init; }
 
     internal string? Key => Put ?? Delete ?? Add ?? Touch;

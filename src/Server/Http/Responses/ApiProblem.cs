@@ -9,14 +9,18 @@ namespace Diststore.Server.Http.Responses;
 /// <param name="Status">The status code.</param>
 /// <param name="Type">One of the constants in <see cref="ProblemType"/>.</param>
 /// <param name="Detail">The message for people.</param>
-/// <param name="Allow">With 405, the methods that the route supports.</param>
+/// <param name="Allow">For status 405: the methods that the route supports.</param>
 /// <param name="Node">The node that responded, if any.</param>
 /// <param name="Read">The read whose age and cache status the response reports in its headers, if any.</param>
 /// <param name="ClosesConnection">True to close the connection instead of reading the rest of the body.</param>
-/// <param name="Size">With 416, the length of the value in bytes.</param>
-/// <param name="CacheControl">The value of <c>Cache-Control</c>; <c>no-store</c> by default for JSON.</param>
-/// <param name="Failed">With 412, the indexes of the conditions that a transaction did not meet.</param>
-/// <param name="Position">With an outdated <c>Idempotency-Position</c>, the one for the next attempt.</param>
+/// <param name="Size">For status 416: the length of the value in bytes.</param>
+/// <param name="CacheControl">
+/// The value of <c>Cache-Control</c>. If this is empty, an error in JSON gets <c>no-store</c>.
+/// </param>
+/// <param name="Failed">For status 412: the indexes of the conditions that a transaction did not meet.</param>
+/// <param name="Position">
+/// If the request's <c>Idempotency-Position</c> is outdated: the position for the next attempt.
+/// </param>
 internal sealed record ApiProblem(
     int Status,
     string Type,
@@ -77,7 +81,7 @@ internal sealed record ApiProblem(
             ClosesConnection: true
         );
 
-    /// <summary>The <see cref="MemoryLimiter"/> has too little memory left for the request.</summary>
+    /// <summary>The error for a request for which the <see cref="MemoryLimiter"/> has too little memory left.</summary>
     public static ApiProblem Busy { get; } =
         new(
             StatusCodes.Status503ServiceUnavailable,
@@ -86,7 +90,7 @@ internal sealed record ApiProblem(
             ClosesConnection: true
         );
 
-    /// <summary>The body arrived too slowly while other requests needed memory.</summary>
+    /// <summary>The error for a body that arrived too slowly while other requests needed memory.</summary>
     public static ApiProblem TooSlow { get; } =
         new(
             StatusCodes.Status408RequestTimeout,

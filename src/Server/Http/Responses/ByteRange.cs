@@ -6,8 +6,8 @@ using Microsoft.Net.Http.Headers;
 namespace Diststore.Server.Http.Responses;
 
 /// <summary>
-/// Range requests (RFC 9110, section 14). Supports a single range of bytes. All other ranges are ignored, as the RFC
-/// permits, and return the whole value.
+/// Range requests (RFC 9110, section 14). Supports a single range of bytes. Any other <c>Range</c> header is ignored,
+/// as the RFC permits, and the response then has the whole value.
 /// </summary>
 internal static class ByteRange
 {
@@ -71,7 +71,7 @@ internal static class ByteRange
     }
 
     // If-Range has an entity tag or a date. A date never matches, because entries have no modification time. Local-only
-    // entries have the version zero and no entity tag, so they never match either.
+    // entries have the version zero and no entity tag, so If-Range never matches a local-only entry.
     private static bool MatchesIfRange(string ifRange, Entry entry)
     {
         if (ifRange.Length == 0)

@@ -9,7 +9,10 @@ namespace Diststore.Server.Http.Responses;
 /// <summary>Writes JSON responses.</summary>
 internal static class JsonText
 {
-    /// <summary>Escapes only what JSON requires. The responses are never part of an HTML page.</summary>
+    /// <summary>
+    /// Options that escape only the characters that JSON requires. This is safe because the responses are never part of
+    /// an HTML page.
+    /// </summary>
     public static readonly JsonWriterOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     // The options are set here and not by an attribute of ResponseBodies, because an attribute cannot set the encoder.

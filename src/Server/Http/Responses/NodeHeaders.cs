@@ -16,7 +16,8 @@ internal sealed class NodeHeaders
 {
     private const string CacheStatusName = "Cache-Status";
 
-    // More than a cluster has nodes. For further nodes, the header values are built for each response.
+    // The maximum size of InstancesByNode; far above the number of nodes in a cluster. For any further node, the header
+    // values are built anew for each response.
     private const int MaxInstances = 1024;
 
     private static readonly ConcurrentDictionary<string, NodeHeaders> InstancesByNode = new(StringComparer.Ordinal);
@@ -39,8 +40,8 @@ internal sealed class NodeHeaders
         string cacheName = QuoteIfNeeded(name);
         _name = name;
 
-        // The states are in the order of the enum Forwarding (RFC 9211, sections 2.1 and 2.2). "uri-miss" says that the
-        // node had nothing for the key. The RFC prefers it to the less specific "miss".
+        // The states of RFC 9211, sections 2.1 and 2.2, in the order of the enum Forwarding. "uri-miss" says that the
+        // node had nothing for the key. The RFC prefers "uri-miss" to the less specific "miss".
         string[] states = ["hit", "fwd=uri-miss", "fwd=stale", "fwd=request"];
         _cacheStatus =
         [
@@ -67,7 +68,7 @@ internal sealed class NodeHeaders
         int statusIndex = ((int)read.Forwarding * 2) + (read.IsStored ? 1 : 0);
         headers[CacheStatusName] = values._cacheStatus[statusIndex];
 
-        // The maximum means that the age is unknown.
+        // TimeSpan.MaxValue stands for an unknown age.
         if (read.Age != TimeSpan.MaxValue)
         {
             headers.Age = (read.Age.Ticks / TimeSpan.TicksPerSecond).ToString(CultureInfo.InvariantCulture);
@@ -105,8 +106,8 @@ internal sealed class NodeHeaders
         return values;
     }
 
-    // Returns the name as it is if the header's syntax allows that, otherwise as a quoted string (RFC 8941, sections
-    // 3.3.3 and 3.3.4).
+    // Returns the name unchanged if Cache-Status allows it without quotes. Otherwise returns a quoted string (RFC 8941,
+    // sections 3.3.3 and 3.3.4).
     private static string QuoteIfNeeded(string name)
     {
         bool startsWithLetter = name.Length > 0 && char.IsAsciiLetter(name[0]);

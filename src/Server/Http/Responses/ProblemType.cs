@@ -72,7 +72,7 @@ internal static class ProblemType
     /// <summary>503 on a write: nothing was changed, so a repeat is safe.</summary>
     public const string NothingDone = "nothing-done";
 
-    /// <summary>503 on a write: it may have been done, or may still be done later.</summary>
+    /// <summary>503 on a write: the write may have been done, or may still be done later.</summary>
     public const string OutcomeUnknown = "outcome-unknown";
 
     /// <summary>503 on a read: no node that knows the current value responded.</summary>
@@ -92,6 +92,8 @@ internal static class ProblemType
             _ => BadRequest,
         };
 
-    /// <summary>Returns whether the request had no effect, and a later attempt can succeed.</summary>
+    /// <summary>
+    /// Returns true for the codes that say that the request had no effect and that a later attempt can succeed.
+    /// </summary>
     public static bool IsTransient(string type) => type is NothingDone or NotKnown or Busy;
 }

@@ -29,7 +29,8 @@ internal static class Problems
         SetHeaders(response.Headers, error, isJson);
         if (error.ClosesConnection && !Http2Requests.IsHttp2(context.Request))
         {
-            // Otherwise Kestrel would read the rest of the body before the next request. HTTP/2 has no such header.
+            // On a connection that stays open, Kestrel would have to read the rest of the request's body. HTTP/2 does
+            // not allow the header Connection.
             response.Headers.Connection = "close";
         }
 
@@ -54,7 +55,9 @@ internal static class Problems
         return response.BodyWriter.WriteAsync(body).AsTask();
     }
 
-    /// <summary>Returns whether a status refuses a request for its token, its host or its origin.</summary>
+    /// <summary>
+    /// Returns true if the status says that a request was refused because of its bearer token, host or origin.
+    /// </summary>
     public static bool IsRefusal(int status) =>
         status
             is StatusCodes.Status401Unauthorized
@@ -66,7 +69,7 @@ internal static class Problems
         headers.XContentTypeOptions = KnownHeaders.NoSniff;
 
         // Responses with a stored value have this header, so browsers block them for web pages of other origins. Errors
-        // need it too. Otherwise such a page could tell a missing key from an existing one.
+        // need the header too. Otherwise a foreign web page could tell a missing key from an existing one.
         headers[KnownHeaders.ResourcePolicy] = KnownHeaders.SameOrigin;
         switch (error.Status)
         {

@@ -17,8 +17,8 @@ internal sealed class ReadResponseWriter(ServerOptions options)
     private readonly StringValues _cacheControl = options.HasTokens ? "private, no-cache" : "no-cache";
 
     /// <summary>
-    /// Waits for a read and writes its result. The task of a hit is complete already, so the method is not async: a hit
-    /// then needs no state machine.
+    /// Waits for a read and writes its result. The method is not async, so that a read that has completed
+    /// synchronously, such as a hit, needs no state machine.
     /// </summary>
     public Task WriteAsync(HttpContext context, ValueTask<ReadResult> read)
     {
@@ -92,9 +92,9 @@ internal sealed class ReadResponseWriter(ServerOptions options)
         await WriteResultAsync(context, result);
     }
 
-    // Converts a value that Redis commands have stored as a collection to JSON, if the client accepts JSON. Returns
-    // null if the client gets the stored bytes: it does not accept JSON, the value is no collection, or the collection
-    // is malformed. For every collection, also sets the header Vary, because the response depends on Accept.
+    // Returns the value as JSON, if the value is a Redis collection and the client accepts JSON. Returns null if the
+    // stored bytes must be sent instead: the client does not accept JSON, the value is not a collection, or the
+    // collection is malformed. For every collection, also sets the header Vary, because the response depends on Accept.
     private static byte[]? ToJsonIfAccepted(HttpContext context, Entry entry)
     {
         ValueKind kind = CollectionValues.KindOf(entry.ContentType);
@@ -118,7 +118,8 @@ internal sealed class ReadResponseWriter(ServerOptions options)
     {
         IHeaderDictionary headers = context.Response.Headers;
 
-        // Local-only entries all have the version zero. They get no ETag, because it would not change with the value.
+        // Local-only entries all have the version zero. They get no ETag, because an ETag from that version would stay
+        // the same when the value changes.
         if (result.Entry!.Version != LogPosition.Zero)
         {
             headers.ETag = result.Entry.ETag;
@@ -131,8 +132,8 @@ internal sealed class ReadResponseWriter(ServerOptions options)
     private ApiProblem ToProblem(in ReadResult result) =>
         result.Outcome switch
         {
-            // Without forwarding, the node has looked only at its own data, and knows nothing about the freshness of
-            // "not found". Read is then null, so the response has no headers for age and cache status.
+            // Without forwarding, the node has looked only at its own data, and cannot tell how current its "not found"
+            // is. The argument Read is then null, so the response has no headers for age and cache status.
             ReadOutcome.NotFound => new ApiProblem(
                 StatusCodes.Status404NotFound,
                 ProblemType.NoSuchKey,

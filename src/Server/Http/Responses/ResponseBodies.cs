@@ -7,10 +7,9 @@ using Microsoft.AspNetCore.Mvc;
 
 namespace Diststore.Server.Http.Responses;
 
-/// <summary>The JSON responses without values. <c>openapi.json</c> describes their members.</summary>
 /// <summary>
-/// The JSON responses that contain no stored values. <c>openapi.json</c> describes their members. A record named
-/// "Response" is a whole response, and one named "Body" is an object within a response.
+/// The JSON responses that contain no stored values. <c>openapi.json</c> describes their members. A record whose name
+/// ends in "Response" is a whole response. A record whose name ends in "Body" is an object within a response.
 /// </summary>
 [JsonSerializable(typeof(AccessResponse))]
 [JsonSerializable(typeof(StatsResponse))]
@@ -32,8 +31,8 @@ internal sealed record DeleteResponse(long Deleted, bool More);
 
 internal sealed record TransactionResponse(IEnumerable<ResultBody> Results);
 
-// The result of one operation of a transaction. Number is the new value after an addition. It is a string, because many
-// JSON parsers lose precision above 53 bits.
+// The result of one operation of a transaction. Number is the new value after an addition. Number is a string, because
+// many JSON parsers lose precision above 53 bits.
 internal sealed record ResultBody(string Key, string? Version, string? Number);
 
 internal sealed record ClusterResponse(
@@ -60,7 +59,8 @@ internal sealed record MastersBody(
     IEnumerable<MissingBody> Missing
 );
 
-// A missing master that the cluster waits for: one in sync, or one with a restart reservation.
+// A master that does not respond, but that the cluster waits for, because the master is in the in-sync set or has a
+// restart reservation.
 internal sealed record MissingBody(string Name, DateTimeOffset Since, bool Maintenance);
 
 // Applied is the node's applied position, Last the end of its log, and Version the version of its software.

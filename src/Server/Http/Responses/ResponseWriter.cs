@@ -15,22 +15,24 @@ namespace Diststore.Server.Http.Responses;
 internal static class ResponseWriter
 {
     /// <summary>
-    /// The size in bytes of the pieces in which a long body is sent, so that Kestrel buffers only a part of it. A body
-    /// is long if it exceeds this size, and then reserves its memory before it is sent. A short body is written at
-    /// once, and reserves memory only if the write has to wait for the client. With HTTP/2, a body is long from
-    /// <see cref="Http2Requests.BufferedBytes"/> on, because Kestrel already waits for the client at that size.
+    /// The size in bytes of the pieces in which a <i>long</i> body is sent, so that Kestrel buffers only a part of the
+    /// body. A body is long if it exceeds this size. With HTTP/2, a body is also long if it has at least
+    /// <see cref="Http2Requests.BufferedBytes"/>, because Kestrel then already waits for the client. The memory of a
+    /// long body is reserved before sending. Any other body is written at once, and memory is reserved only if that
+    /// write has to wait for the client.
     /// </summary>
     public const int PieceBytes = 32 * 1024;
 
     /// <summary>
-    /// The maximum that Kestrel buffers for a slow client, in bytes: its full buffer, and the piece that overfills it.
+    /// The maximum that Kestrel buffers for a slow client, in bytes: a full response buffer, plus the one piece whose
+    /// write exceeds the buffer's limit.
     /// </summary>
     public const int BufferedBytes = ClientPorts.ResponseBufferBytes + PieceBytes;
 
     /// <summary>
     /// Responds to a write request. After a success, sets the headers and lets <paramref name="writeSuccess"/> send the
-    /// status and the body. <paramref name="requestedNode"/> is the node that the client named, if any; it is used only
-    /// in the error for an unknown node.
+    /// status and the body. <paramref name="requestedNode"/> is the node that the client named, if any. Only the error
+    /// for an unknown node uses that name.
     /// </summary>
     public static Task WriteAsync(
         HttpContext context,
@@ -99,8 +101,8 @@ internal static class ResponseWriter
     }
 
     /// <summary>
-    /// Aborts the request if the <see cref="MemoryLimiter"/> finds its client too slow while memory is scarce.
-    /// Disposing of the result ends this.
+    /// Aborts the request if the <see cref="MemoryLimiter"/> finds its client too slow while memory is scarce. Dispose
+    /// of the returned registration when the request should no longer be aborted.
     /// </summary>
     public static CancellationTokenRegistration AbortIfTooSlow(HttpContext context, MemoryLease lease)
     {
@@ -291,8 +293,8 @@ internal static class ResponseWriter
         using MemoryLease? lease = Limiter(context)?.Open(MemoryUse.Response);
         if (lease is not null && !lease.TryAcquire(BufferedBytes))
         {
-            // No memory is left for the buffer. The response has started, so it cannot become an error. The abort also
-            // ends the write, which is still awaited below.
+            // No memory is left for the buffer. The response has started, so it cannot become an error. The abort
+            // completes the pending write, so the await below does not hang.
             context.Abort();
         }
 

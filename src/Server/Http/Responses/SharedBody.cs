@@ -1,8 +1,8 @@
 namespace Diststore.Server.Http.Responses;
 
 /// <summary>
-/// Caches the response body for the latest object, such as the cluster's status. Many open dashboards get the same
-/// object at the same time, so it is serialized only once. Thread-safe.
+/// Caches the response body of the most recently serialized value, such as the cluster's status. Many open dashboards
+/// request the same value at the same time, and this cache serializes that value only once. Thread-safe.
 /// </summary>
 /// <param name="serialize">Serializes a value.</param>
 internal sealed class SharedBody<T>(Func<T, byte[]> serialize)
@@ -11,7 +11,8 @@ internal sealed class SharedBody<T>(Func<T, byte[]> serialize)
     private volatile CachedBody? _last;
 
     /// <summary>
-    /// Returns the serialized object. Reuses the last body if this is the same instance as in the last call.
+    /// Returns the serialized value. Reuses the previous body if <paramref name="value"/> is the same instance as in
+    /// the previous call.
     /// </summary>
     public byte[] Get(T value)
     {

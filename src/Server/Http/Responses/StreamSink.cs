@@ -4,7 +4,7 @@ using System.IO.Pipelines;
 namespace Diststore.Server.Http.Responses;
 
 /// <summary>
-/// Streams a response to one client. Writes wait while the client is behind, and fail if it reads nothing for
+/// Streams a response to one client. Writes wait while the client is behind, and fail if the client reads nothing for
 /// <paramref name="timeout"/>. Not thread-safe.
 /// </summary>
 internal sealed class StreamSink(
@@ -18,10 +18,10 @@ internal sealed class StreamSink(
     private const int BufferBytes = 16 * 1024;
 
     private int _unflushedBytes;
-    private long _lastFlush = time.GetTimestamp();
+    private long _lastFlushAt = time.GetTimestamp();
 
     /// <summary>The time since the last flush.</summary>
-    public TimeSpan TimeSinceFlush => time.GetElapsedTime(_lastFlush);
+    public TimeSpan TimeSinceFlush => time.GetElapsedTime(_lastFlushAt);
 
     /// <summary>Writes bytes, and flushes when the buffer is full.</summary>
     /// <exception cref="ClientTooSlowException">The client does not read.</exception>
@@ -54,7 +54,7 @@ internal sealed class StreamSink(
             throw new OperationCanceledException("the client has disconnected");
         }
 
-        _lastFlush = time.GetTimestamp();
+        _lastFlushAt = time.GetTimestamp();
     }
 
     private async Task<FlushResult> WaitAsync(Task<FlushResult> flush)
@@ -63,7 +63,8 @@ internal sealed class StreamSink(
         {
             return await flush.WaitAsync(timeout, time, cancellationToken);
         }
-        // The filter lets a TimeoutException of the flush itself through. Only the timeout of this wait is converted.
+        // Only the timeout of WaitAsync is converted. If the flush itself has thrown a TimeoutException, that exception
+        // is passed on.
         catch (TimeoutException) when (!flush.IsFaulted)
         {
             throw new ClientTooSlowException($"the client has read nothing for {timeout.TotalSeconds} s");
@@ -72,7 +73,7 @@ internal sealed class StreamSink(
 }
 
 /// <summary>
-/// The client does not read the response. It is no <see cref="TimeoutException"/>, so that callers can tell it from a
-/// timeout of the store.
+/// Thrown if the client does not read the response. This is not a <see cref="TimeoutException"/>, so that callers can
+/// tell a slow client from a timeout of the store.
 /// </summary>
 internal sealed class ClientTooSlowException(string message) : Exception(message);

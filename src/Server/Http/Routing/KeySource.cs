@@ -1,18 +1,22 @@
 namespace Diststore.Server.Http.Routing;
 
 /// <summary>
-/// Says where the requests of a route name the keys of entries. A bearer token can be limited to the keys with a
-/// prefix, and the check of that limit must find the keys.
+/// Says where the requests of a route name the keys of entries. A bearer token can be limited to a key prefix, and
+/// <c>RequestAccess</c> needs the keys of a request to check that limit.
 /// </summary>
 internal enum KeySource
 {
-    /// <summary>The route does not say where its keys are. A token with a prefix cannot use the route.</summary>
+    /// <summary>
+    /// The route does not say where its keys are. A bearer token that is limited to a key prefix cannot use the route.
+    /// </summary>
     Unstated = 0,
 
     /// <summary>Neither requests nor responses contain keys.</summary>
     None = 1,
 
-    /// <summary>The key is at the end of the path. It is checked before the route is called.</summary>
+    /// <summary>
+    /// The key is at the end of the path. <c>AccessMiddleware</c> checks the key before the route's handler runs.
+    /// </summary>
     Path = 2,
 
     /// <summary>

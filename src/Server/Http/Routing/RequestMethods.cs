@@ -3,9 +3,9 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Routing;
 
 /// <summary>
-/// Case-sensitive tests of the request method (RFC 9110, section 9.1). <see cref="HttpMethods"/> ignores the case, but
-/// Kestrel does not. If a handler took a lowercase <c>head</c> for HEAD and sent no body, Kestrel would still expect
-/// one.
+/// Case-sensitive tests of the request method (RFC 9110, section 9.1). <see cref="HttpMethods"/> ignores upper and
+/// lower case, but Kestrel does not. If a handler took a lowercase <c>head</c> for HEAD and sent no body, Kestrel would
+/// still expect a body.
 /// </summary>
 internal static class RequestMethods
 {

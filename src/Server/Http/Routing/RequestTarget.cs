@@ -8,8 +8,8 @@ using Microsoft.AspNetCore.Routing;
 namespace Diststore.Server.Http.Routing;
 
 /// <summary>
-/// A raw request target (RFC 9112, section 3.2), split into path and query. It is neither decoded nor normalized:
-/// <c>..</c>, <c>//</c> and <c>%2F</c> can be part of a key.
+/// A raw request target (RFC 9112, section 3.2), split into path and query. The target is neither decoded nor
+/// normalized: <c>..</c>, <c>//</c> and <c>%2F</c> can be part of a key.
 /// </summary>
 internal readonly struct RequestTarget
 {
@@ -17,9 +17,9 @@ internal readonly struct RequestTarget
     private const int MaxPrintedCharacters = 40;
 
     private readonly string _raw;
-    private readonly int _pathStart; // NoPath if there is none
+    private readonly int _pathStart; // an index in _raw; NoPath if the target has no path
     private readonly int _pathEnd;
-    private readonly int _authorityStart; // 0 if there is none
+    private readonly int _authorityStart; // an index in _raw; 0 if the target has no authority
     private readonly int _authorityEnd;
 
     private RequestTarget(string raw, int authorityStart, int authorityEnd, int pathStart, int pathEnd)
@@ -41,7 +41,8 @@ internal readonly struct RequestTarget
     {
         get
         {
-            // _pathEnd is 0 in the default value of this struct, which Of returns for a target that cannot be split.
+            // _pathEnd is 0 in the default value of this struct, which RequestTarget.Of returns for a target that
+            // cannot be split.
             bool hasPath = _pathStart != NoPath && _pathEnd > 0;
             return hasPath ? _raw.AsSpan(_pathStart, _pathEnd - _pathStart) : "/";
         }
@@ -100,8 +101,8 @@ internal readonly struct RequestTarget
         int authorityEnd = 0;
         if (!raw.StartsWith('/'))
         {
-            // The target must be an absolute URI. A "://" after a question mark is part of the query, and ends no
-            // scheme.
+            // The target must be an absolute URI. A "://" after a question mark is part of the query, and not the end
+            // of a scheme.
             int schemeEnd = raw.IndexOf("://", StringComparison.Ordinal);
             if (schemeEnd <= 0 || raw.AsSpan(0, schemeEnd).Contains('?'))
             {
@@ -144,8 +145,8 @@ internal readonly struct RequestTarget
 
     /// <summary>
     /// Decodes the query. <paramref name="values"/> must be filled with nulls, and receives the value of each of the
-    /// <paramref name="names"/> at the same index. A repeated parameter is an error. So is an unknown one, because
-    /// otherwise a misspelled parameter would be ignored silently.
+    /// <paramref name="names"/> at the same index. A repeated parameter is an error. An unknown parameter is an error
+    /// too, so that a misspelled one is not ignored silently.
     /// </summary>
     public bool TryGetParameters(
         ReadOnlySpan<string> names,
@@ -216,7 +217,7 @@ internal readonly struct RequestTarget
             return $"the parameter {name} is given twice";
         }
 
-        // An empty name of a node probably comes from an unset variable in a script.
+        // An empty value of the parameter "node" probably comes from an unset variable in a script.
         if (name == "node" && value.Length == 0)
         {
             return "the parameter node is empty; omit it to use the node that handles the request";

@@ -17,7 +17,9 @@ internal static class RouteMetadata
     public static T CountedAs<T>(this T route, RequestKind kind)
         where T : IEndpointConventionBuilder => route.WithMetadata(new KindMetadata(kind));
 
-    /// <summary>Accepts an <c>Idempotency-Key</c>. Other routes return 400 for one.</summary>
+    /// <summary>
+    /// Accepts an <c>Idempotency-Key</c>. A route without this call returns 400 for a request with that header.
+    /// </summary>
     public static T WithIdempotencyKey<T>(this T route)
         where T : IEndpointConventionBuilder => route.WithMetadata(new IdempotencyMetadata());
 

@@ -62,7 +62,9 @@ internal static class Errors
         return isError ? Encoding.UTF8.GetString(reply[1..^2]) : null;
     }
 
-    /// <summary>Returns whether an error says that the cluster has failed, and not the command.</summary>
+    /// <summary>
+    /// Returns whether an error comes from a failure of the cluster, rather than from a wrong command.
+    /// </summary>
     public static bool IsClusterFailure(string? error) => CodeOf(error) is "LOADING" or "UNKNOWN";
 
     /// <summary>Returns the first word of an error, or null if there is no error.</summary>

@@ -58,7 +58,7 @@ internal static class Numbers
         }
 
         // Redis adds 80-bit floats and prints 17 decimals, so 0.1 + 0.2 is 0.3. The type decimal gives the same result
-        // for common values. Values that are too large for it have no fraction.
+        // for common values. A double that is too large for decimal has no fraction, so the else branch prints none.
         string text;
         bool fitsDecimal = Math.Abs(leftValue) + Math.Abs(rightValue) < MaxSumForDecimalType;
         if (

@@ -10,10 +10,13 @@ namespace Diststore.Server.Redis.Protocol;
 /// <param name="SizeBytes">The approximate memory of the arguments.</param>
 /// <param name="Error">The error for the client, if the command could not be read.</param>
 /// <param name="ClosesIfRefused">
-/// True if the connection closes in case this request is refused. It is set for protocol errors and a lack of memory.
-/// It is also set for each inline command, even a valid one: any refusal of an inline command closes.
+/// True if the connection closes in case this request is refused. The flag is set for protocol errors, for a lack of
+/// memory, and for every inline command.
 /// </param>
-/// <param name="SkippedName">The name of a command that was skipped, in upper case, if it was read.</param>
+/// <param name="SkippedName">
+/// The name of a skipped command, in upper case. Null if the command was not skipped, or was skipped before its name
+/// was complete.
+/// </param>
 internal readonly record struct RespRequest(
     byte[][] Arguments,
     int SizeBytes,
@@ -24,13 +27,13 @@ internal readonly record struct RespRequest(
 
 /// <summary>
 /// Reads commands from pieces of input of any size. A command is an array of bulk strings ("*2", then "$3" and "GET"
-/// and so on, each on a line), or an inline command: one line of words. It reads each byte once, and its memory grows
-/// with the bytes that have arrived, not with the announced lengths. A command that is too large is skipped: it is read
-/// to its end, and returned as an error. Not thread-safe.
+/// and so on, each on a line), or an inline command: one line of words. The reader looks at each byte once, and the
+/// reader's memory grows with the bytes that have arrived, not with the announced lengths. A command that is too large
+/// is skipped: its bytes are consumed and dropped, and the command is returned as an error. Not thread-safe.
 /// </summary>
 /// <param name="maxValueBytes">The maximum length of a value.</param>
 /// <param name="tryReserveTotal">
-/// Reserves memory for the current command, given its total size so far. Returns false if there is none.
+/// Reserves memory for the current command, given the command's total size so far. Returns false at the memory limit.
 /// </param>
 internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTotal)
 {
@@ -54,11 +57,11 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
     private int _announcedArguments; // of the current command; 0 between commands
     private int _completeArguments;
     private int _argumentLength; // of the current argument
-    private long _missingBytes; // still to come of the current argument and its line end; 0 before its "$" line
+    private long _argumentBytesToCome; // of the current argument, with its line end; 0 before its "$" line
     private string? _skipError; // the reason why the current command is skipped; null if it is not
     private string? _skippedName;
 
-    /// <summary>True if the client has authenticated, or needs no token.</summary>
+    /// <summary>True if the client has authenticated, or needs no access token.</summary>
     public bool IsTrusted { get; set; }
 
     /// <summary>The memory of the incomplete command, in bytes.</summary>
@@ -75,7 +78,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
     {
         while (!input.IsEmpty)
         {
-            RespRequest? request = _missingBytes > 0 ? ReadArgument(ref input) : ReadLine(ref input);
+            RespRequest? request = _argumentBytesToCome > 0 ? ReadArgument(ref input) : ReadLine(ref input);
             if (request is not null)
             {
                 ResetCommand();
@@ -99,8 +102,9 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         HeldBytes = 0;
     }
 
-    // Reads a line: the header of a command, the header of an argument, or an inline command. Like the methods that it
-    // calls, it returns a request for a complete command or a protocol error, and null if more input is needed.
+    // Reads a line: the header of a command, the header of an argument, or an inline command. Returns a request for a
+    // complete command or a protocol error, and null if more input is needed. The results of BeginCommand,
+    // BeginArgument and ReadInline mean the same.
     private RespRequest? ReadLine(ref ReadOnlySpan<byte> input)
     {
         int end = input.IndexOf((byte)'\n');
@@ -166,14 +170,15 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         }
 
         _argumentLength = (int)length;
-        _missingBytes = length + LineEndBytes;
+        _argumentBytesToCome = length + LineEndBytes;
         long commandBytes = HeldBytes + Command.ArgumentOverheadBytes + length;
         if (!IsTrusted && commandBytes > MaxLineBytes)
         {
             return ProtocolError("unauthenticated bulk length");
         }
 
-        // A skipped command must still be read to its end, so this does not return. It only reserves nothing more.
+        // A skipped command must still be read to its end, so there is no return here. After Skip, TryReserveOrSkip
+        // reserves nothing.
         if (commandBytes > MaxCommandBytes || length > _maxArgumentBytes)
         {
             Skip(
@@ -198,8 +203,8 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
 
     private RespRequest? ReadArgument(ref ReadOnlySpan<byte> input)
     {
-        int taken = (int)Math.Min(_missingBytes, input.Length);
-        long received = (long)_argumentLength + LineEndBytes - _missingBytes;
+        int taken = (int)Math.Min(_argumentBytesToCome, input.Length);
+        long received = (long)_argumentLength + LineEndBytes - _argumentBytesToCome;
         if (!IsSkipping && received < _argumentLength)
         {
             int takenWithoutLineEnd = (int)Math.Min(taken, _argumentLength - received);
@@ -207,8 +212,8 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         }
 
         input = input[taken..];
-        _missingBytes -= taken;
-        if (_missingBytes > 0)
+        _argumentBytesToCome -= taken;
+        if (_argumentBytesToCome > 0)
         {
             return null;
         }
@@ -220,7 +225,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         }
 
         // A command that was skipped for lack of memory may be WATCH or MULTI. The next commands must not run without
-        // it, so that error closes the connection.
+        // their WATCH or MULTI, so a lack of memory closes the connection.
         bool lacksMemory = _skipError == Errors.NoMemory;
         return new RespRequest(_arguments, HeldBytes, _skipError, ClosesIfRefused: lacksMemory, _skippedName);
     }
@@ -244,7 +249,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         piece.CopyTo(_arguments[_completeArguments].AsSpan(offset));
     }
 
-    // Reserves more memory for the current command. If there is none, the command is skipped.
+    // Reserves more memory for the current command. At the memory limit, the command is skipped.
     private bool TryReserveOrSkip(int bytes)
     {
         if (IsSkipping)

@@ -69,7 +69,8 @@ internal sealed class RespWriter(int protocol = 2)
     public void Status(string text) => Raw(Encoding.UTF8.GetBytes($"+{text}\r\n"));
 
     /// <summary>
-    /// Writes an error. Its first word is the code. The text may quote the client, so line ends are replaced.
+    /// Writes an error. The first word of the text is the error code. The text may quote the client, so line ends are
+    /// replaced.
     /// </summary>
     public void Error(string text)
     {
@@ -133,8 +134,8 @@ internal sealed class RespWriter(int protocol = 2)
     }
 
     /// <summary>
-    /// Writes a push, which is an array in RESP2. This adds only the type marker. The head must have the number of
-    /// elements and all elements but the last, and the tail the last one. Both are already encoded.
+    /// Writes a push, which is an array in RESP2. This method adds only the type marker. The head has the number of
+    /// elements, and all elements but the last. The tail is the last element. Head and tail are already encoded.
     /// </summary>
     public void Push(ReadOnlySpan<byte> head, ReadOnlySpan<byte> tail)
     {

@@ -10,15 +10,18 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Redis.Pushes;
 
 /// <summary>A connection that has CLIENT TRACKING on.</summary>
-/// <param name="mailbox">Its mailbox.</param>
+/// <param name="mailbox">The connection's mailbox.</param>
 /// <param name="isBroadcast">
-/// True if it tracks all keys with some prefixes (BCAST). Otherwise it tracks the keys that it has read.
+/// True if the client tracks all keys with some prefixes (BCAST). Otherwise the client tracks the keys that it has
+/// read.
 /// </param>
 internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
 {
     public Mailbox Mailbox => mailbox;
 
-    /// <summary>The session id of another client that gets this one's invalidations (REDIRECT); 0 for none.</summary>
+    /// <summary>
+    /// The session id of another client that gets this client's invalidations (REDIRECT); 0 for none.
+    /// </summary>
     public int RedirectSessionId { get; set; }
 
     public bool IsBroadcast => isBroadcast;
@@ -26,18 +29,21 @@ internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
 
 /// <summary>
 /// Implements CLIENT TRACKING: notifies the clients of this process when keys in their near caches change. While any
-/// client tracks keys, it polls the node for invalidations. If it cannot confirm that it has all recent invalidations,
-/// it makes the clients drop all keys. A "stored" key is a client's key as the cluster has it: with the prefix of its
-/// database, and encoded if necessary. Thread-safe.
+/// client tracks keys, the tracker polls the node for invalidations. If the tracker may have missed invalidations, it
+/// makes the clients drop all keys. A "stored" key is a client's key in the form that the cluster stores: with the
+/// prefix of its database, and encoded if necessary. Thread-safe.
 /// </summary>
 internal sealed partial class KeyTracker(Backend backend)
 {
-    /// <summary>The channel on which a client gets the invalidations that another one redirects to it.</summary>
+    /// <summary>
+    /// The channel to which a client subscribes to get the redirected invalidations of other clients.
+    /// </summary>
     public const string Channel = "__redis__:invalidate";
 
-    // The longest time since the received invalidations were known to be complete. Beyond it, clients must drop all
-    // keys. This is checked after each poll, so a client learns of a change within MaxAge plus the time of one poll.
-    private static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(1);
+    // If the received invalidations were last known to be complete longer ago than this, clients must drop all keys.
+    // PollAsync checks the age after each poll. So a client learns of a change within this time plus the time of one
+    // poll.
+    private static readonly TimeSpan MaxInvalidationAge = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan PollTimeout = TimeSpan.FromMilliseconds(600);
     private static readonly TimeSpan PauseAfterChanges = TimeSpan.FromMilliseconds(2);
 
@@ -45,7 +51,7 @@ internal sealed partial class KeyTracker(Backend backend)
     private readonly HashSet<Tracking> _clients = [];
     private readonly Listeners<Tracking> _trackedKeys = new(maxBytes: 64 << 20); // stored keys
 
-    // The prefixes of BCAST, as clients have sent them. Their memory limit is low, because each changed key is compared
+    // The prefixes of BCAST, as clients have sent them. The memory limit is low, because each changed key is compared
     // with each prefix.
     private readonly Listeners<Tracking> _trackedPrefixes = new(maxBytes: 1 << 18);
 
@@ -53,8 +59,9 @@ internal sealed partial class KeyTracker(Backend backend)
     private volatile Task? _firstPoll;
 
     /// <summary>
-    /// Begins to track for a connection, and waits until the first poll has ended. Returns null, or an error. An error
-    /// changes nothing. <paramref name="redirect"/> is the new value of <see cref="Tracking.RedirectSessionId"/>.
+    /// Begins to track for a connection, and waits until the first poll has ended. Returns null, or an error. After an
+    /// error, the tracking is unchanged. <paramref name="redirect"/> is the new value of
+    /// <see cref="Tracking.RedirectSessionId"/>.
     /// </summary>
     public async Task<string?> AddAsync(Tracking tracking, string[] prefixes, int redirect)
     {
@@ -87,8 +94,8 @@ internal sealed partial class KeyTracker(Backend backend)
     }
 
     /// <summary>
-    /// Tracks stored keys for a client. Call it before reading them, and use a strong read. If the memory for tracked
-    /// keys is full, the clients with the most keys must drop all their keys.
+    /// Tracks stored keys for a client. Call this method before reading the keys, and use a strong read. If the memory
+    /// for tracked keys is full, the clients with the most keys must drop all their keys.
     /// </summary>
     public void Track(Tracking tracking, IEnumerable<string> keys)
     {
@@ -110,8 +117,8 @@ internal sealed partial class KeyTracker(Backend backend)
     }
 
     /// <summary>
-    /// Invalidates the keys that a client of this process has written, at once. Otherwise the client could use its old
-    /// cached values until the next poll reports the write.
+    /// Immediately invalidates the keys of a command that a client of this process has run as a write. Otherwise the
+    /// client could use its old cached values until the next poll reports the write.
     /// </summary>
     public void OnWritten(Command command)
     {
@@ -122,7 +129,7 @@ internal sealed partial class KeyTracker(Backend backend)
         }
     }
 
-    // Returns a stored key in the form that clients use; null if it belongs to no database.
+    // Returns a stored key in the form that clients use; null if the key belongs to no database.
     private static string? ClientKeyOf(string stored)
     {
         byte[]? key = Databases.FromStored(stored);
@@ -154,20 +161,20 @@ internal sealed partial class KeyTracker(Backend backend)
 
     private async Task PollAsync(TaskCompletionSource firstPollEnded)
     {
-        // Both times are fractions of MaxAge. So the age of the node's data and its wait for a change together stay
-        // well below the age at which clients must drop all keys.
+        // The node may reply with data as old as the request's MaxAge, and may delay its reply by the request's Wait.
+        // The sum of both must stay well below MaxInvalidationAge, at which clients drop all keys.
         var request = new GatewayInvalidationRequest(
             History: default,
             Since: null,
-            Wait: MaxAge / 4,
-            MaxAge: MaxAge / 3,
+            Wait: MaxInvalidationAge / 4,
+            MaxAge: MaxInvalidationAge / 3,
             LastInvalidation: default
         );
         FreshnessTimestamp currentAsOf = FreshnessTimestamp.Never;
         while (!TryStopPolling())
         {
             FreshnessTimestamp sentAt = FreshnessTimestamp.Now(backend.Time);
-            GatewayInvalidationReply? reply = await TryPollAsync(request);
+            GatewayInvalidationReply? reply = await PollOnceOrNullAsync(request);
             if (reply?.Page is { } page)
             {
                 request = request with
@@ -186,11 +193,11 @@ internal sealed partial class KeyTracker(Backend backend)
                 NotifyPrefixTrackers(keys);
             }
 
-            bool isStale = currentAsOf.Age(backend.Time) > MaxAge;
+            bool isStale = currentAsOf.Age(backend.Time) > MaxInvalidationAge;
             bool mayHaveMissedChanges = isStale || reply?.Page.RequiresReset == true;
 
-            // Clients wait for the first poll before they read, so they have nothing to drop after it. TrySetResult
-            // releases them, and returns true only the first time.
+            // Clients read only after the first poll has ended, so at that poll they have no keys to drop. TrySetResult
+            // ends their wait in AddAsync, and returns true only the first time.
             bool isFirstPoll = firstPollEnded.TrySetResult();
             if (mayHaveMissedChanges && !isFirstPoll)
             {
@@ -226,7 +233,7 @@ internal sealed partial class KeyTracker(Backend backend)
         }
     }
 
-    private async Task<GatewayInvalidationReply?> TryPollAsync(GatewayInvalidationRequest request)
+    private async Task<GatewayInvalidationReply?> PollOnceOrNullAsync(GatewayInvalidationRequest request)
     {
         try
         {
@@ -275,8 +282,9 @@ internal sealed partial class KeyTracker(Backend backend)
             ChangedKey[] changed = Array.ConvertAll(storedKeys, static key => new ChangedKey(key, ClientKeyOf(key)));
             foreach (string prefix in _trackedPrefixes.Names)
             {
-                // An access token can limit its client to the keys with a prefix. Clients whose tokens have the same
-                // prefix may see the same keys, so they share one push.
+                // An access token can limit its client to the keys with a prefix, which is independent of the tracked
+                // prefix. Clients whose access tokens have the same prefix may see the same keys, so these clients
+                // share one push.
                 IEnumerable<IGrouping<string, Tracking>> byTokenPrefix = _trackedPrefixes
                     .Of(prefix)
                     .GroupBy(static client => client.Mailbox.Client.Prefix);
@@ -329,7 +337,8 @@ internal sealed partial class KeyTracker(Backend backend)
         {
             if (client.RedirectSessionId == 0)
             {
-                // A direct invalidation is a push of RESP3. A redirected one is a published message, as in RESP2.
+                // Without a redirect, the client gets the RESP3 push "invalidate". With a redirect (below), the target
+                // gets a message on a channel, as RESP2 requires.
                 direct ??= backend.Pushes.Create(EncodeKeys(keys, protocol: 3), isTailCounted: false, "invalidate");
                 client.Mailbox.TryAdd(direct);
                 continue;
@@ -343,7 +352,8 @@ internal sealed partial class KeyTracker(Backend backend)
             );
             if (!backend.Messages.TrySend(Channel, client.RedirectSessionId, redirected))
             {
-                // The target of the redirect has gone. The client would miss invalidations, so it is disconnected.
+                // The target of the redirect has gone. The tracking client would miss invalidations, so it is
+                // disconnected.
                 client.Mailbox.Close();
             }
         }

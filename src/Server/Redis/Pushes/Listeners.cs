@@ -1,7 +1,7 @@
 namespace Diststore.Server.Redis.Pushes;
 
 /// <summary>Records which listeners want which names, such as channels or keys. Not thread-safe.</summary>
-/// <param name="maxBytes">The limit of its approximate memory.</param>
+/// <param name="maxBytes">The limit for the approximate memory of all pairs of a listener and a name.</param>
 internal sealed class Listeners<T>(int maxBytes)
     where T : class
 {
@@ -17,9 +17,7 @@ internal sealed class Listeners<T>(int maxBytes)
     /// <summary>The listeners that want at least one name.</summary>
     public IReadOnlyCollection<T> All => _byListener.Keys;
 
-    /// <summary>
-    /// The listeners that take at least the average memory: the total, divided by the number of listeners.
-    /// </summary>
+    /// <summary>The listeners that take at least the average memory of a listener.</summary>
     public T[] Largest => [.. All.Where(listener => MemoryOfListener(listener) * All.Count >= _totalBytes)];
 
     /// <summary>Returns the listeners that want a name.</summary>
@@ -30,7 +28,8 @@ internal sealed class Listeners<T>(int maxBytes)
         _byListener.TryGetValue(listener, out HashSet<string>? names) ? names : Array.Empty<string>();
 
     /// <summary>
-    /// Adds a name for a listener. Returns true also if the listener already has it, and false at the memory limit.
+    /// Adds a name for a listener. Returns false at the memory limit. Returns true if the listener has the name
+    /// afterwards.
     /// </summary>
     public bool TryAdd(T listener, string name)
     {

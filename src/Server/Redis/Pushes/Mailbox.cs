@@ -5,10 +5,10 @@ namespace Diststore.Server.Redis.Pushes;
 
 /// <summary>A message or an invalidation, encoded once for all its receivers.</summary>
 /// <param name="Head">
-/// The number of elements, followed by all elements but the last. It lacks the leading type marker, which depends on
-/// the receiver's protocol.
+/// The number of elements, followed by all elements but the last. The head lacks the leading type marker, which depends
+/// on the receiver's protocol.
 /// </param>
-/// <param name="Tail">The last element: the payload or the keys. Several pushes can share it.</param>
+/// <param name="Tail">The last element: the payload or the keys. Several pushes can share one tail.</param>
 /// <param name="Position">
 /// The total size of all pushes that this process has created, including this one, in bytes. The difference to the
 /// position of the newest push tells how far a client lags behind.
@@ -16,7 +16,7 @@ namespace Diststore.Server.Redis.Pushes;
 internal sealed record Push(byte[] Head, byte[] Tail, long Position);
 
 /// <summary>The pushes that wait for one connection. Thread-safe.</summary>
-/// <param name="id">The id of its session.</param>
+/// <param name="id">The id of the connection's session.</param>
 /// <param name="client">The connection.</param>
 internal sealed class Mailbox(int id, IClient client)
 {
@@ -32,7 +32,7 @@ internal sealed class Mailbox(int id, IClient client)
 
     public bool IsEmpty => OldestPosition == long.MaxValue;
 
-    /// <summary>The position of the oldest push; <see cref="long.MaxValue"/> without one.</summary>
+    /// <summary>The position of the oldest push; <see cref="long.MaxValue"/> if the mailbox is empty.</summary>
     public long OldestPosition
     {
         get
@@ -77,8 +77,9 @@ internal sealed class Mailbox(int id, IClient client)
     }
 
     /// <summary>
-    /// Moves pushes to the replies until these reach <paramref name="maxBytes"/>. If there is no memory for a push,
-    /// closes the mailbox. Only the session may call it.
+    /// Moves pushes to the replies until the length of the replies reaches <paramref name="maxBytes"/>. If there is no
+    /// memory for a push, closes the mailbox. Call this method only from the session's own work, because the replies
+    /// are not thread-safe.
     /// </summary>
     public void MoveTo(RespWriter replies, int maxBytes)
     {
@@ -106,7 +107,9 @@ internal sealed class Mailbox(int id, IClient client)
         }
     }
 
-    /// <summary>Drops all pushes and disconnects the client. Call it if the client would miss a push.</summary>
+    /// <summary>
+    /// Drops all pushes and disconnects the client. Call this method if the client would miss a push.
+    /// </summary>
     public void Close()
     {
         lock (_pushes)

@@ -23,8 +23,9 @@ internal readonly record struct Unsubscribed(string? Name, int Remaining);
 
 /// <summary>
 /// Publishes messages through the primary, and delivers messages to the subscribers of this process. While there are
-/// subscribers, it keeps a link to the primary, which brings the messages of all channels. If the link is lost, it
-/// disconnects the subscribers, so that they know that they may have missed messages. Thread-safe.
+/// subscribers, the router keeps a link to the primary, and gets the messages of all channels through that link. If the
+/// link is lost, the router disconnects the subscribers. That tells them that they may have missed messages.
+/// Thread-safe.
 /// </summary>
 [SuppressMessage(
     "Reliability",
@@ -36,7 +37,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     /// <summary>The maximum length of a channel, in bytes.</summary>
     public const int MaxChannelBytes = 1024;
 
-    private const string NoPrimary = "no primary answered in time";
+    private const string NoAnswerReason = "no primary answered in time";
 
     // With up to this many patterns in the process, no subscriber is disconnected for slow matching.
     private const int MaxHarmlessPatterns = 32;
@@ -44,30 +45,33 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     // The time that matching the messages of one poll against the patterns may take. See LimitMatchingTime.
     private static readonly TimeSpan MaxMatchingTime = TimeSpan.FromMilliseconds(100);
 
-    // The time for which a link stays open without subscribers. It must outlast the SUBSCRIBE that has opened it.
+    // The time for which a link stays open without subscribers. This time exceeds Backend.MaxWait, so a link cannot end
+    // while the SUBSCRIBE that has opened it still waits.
     private static readonly TimeSpan UnusedLinkLifetime = Backend.MaxWait + TimeSpan.FromSeconds(1);
 
     private static readonly MessageReply TimedOut = new(MessageOutcome.Unknown);
 
-    private readonly SemaphoreSlim _countingLock = new(1); // admits one call of CountAsync at a time
+    private readonly SemaphoreSlim _countingLock = new(1); // admits one call of CountSubscribersAsync at a time
     private readonly Lock _lock = new(); // guards the next four fields
     private readonly Listeners<Mailbox> _channels = new(maxBytes: 64 << 20);
-    private readonly Listeners<Mailbox> _patterns = new(maxBytes: 1 << 20); // few, because each message tries them all
+    private readonly Listeners<Mailbox> _patterns = new(maxBytes: 1 << 20); // low: each message tries every pattern
     private Task<bool>? _link; // completes with true when the link is open; null without a link
     private long _lastSubscribeAt; // the timestamp of the last attempt to subscribe
     private long _matchingSince; // the timestamp from which MaxMatchingTime counts; used only by the link's loop
 
-    // The number of requests to publish whose outcome was unknown. Each request carries it as MessageRequest.Number.
-    // The primary refuses a lower number than it has seen, so a late request cannot follow newer ones. Interlocked.
+    // The number of publish requests whose outcome was unknown. Each publish request carries this count as
+    // MessageRequest.Number. The primary's MessageHub refuses a lower count than it has seen, so a delayed request
+    // cannot be published after newer requests. Interlocked.
     private long _unknownOutcomes;
 
-    // The value of _unknownOutcomes in the last empty request that a primary has accepted. If both are equal, all
-    // unknown outcomes are "settled", and messages are sent again. Interlocked.
+    // The value of _unknownOutcomes in the last empty request that a primary has accepted. If the two fields are equal,
+    // all unknown outcomes are "settled": no delayed request can still be published. Only then does PublishAsync send
+    // messages. Interlocked.
     private long _settledOutcomes;
 
     /// <summary>
     /// Returns the number of subscribers of each channel, or the error. Only one call runs at a time, so that clients
-    /// without the right to write cannot load the primary.
+    /// without the right to write cannot overload the primary.
     /// </summary>
     public async Task<PublishOutcome> CountAsync(byte[][] channels)
     {
@@ -79,7 +83,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
 
         try
         {
-            // A message without a payload is not delivered. It only counts the subscribers.
+            // A message without a payload is not delivered. Such a message only counts the subscribers.
             Message[] probes = [.. channels.Select(static channel => new Message(channel, Payload: null))];
             return await PublishAsync(probes, began);
         }
@@ -91,11 +95,11 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
 
     /// <summary>
     /// Publishes the messages of a command. <paramref name="began"/> is the timestamp of the command's start, from
-    /// which its time limit counts. Returns the number of receivers of each message, or the error.
+    /// which <see cref="Backend.MaxWait"/> counts. Returns the number of receivers of each message, or the error.
     /// </summary>
     public async Task<PublishOutcome> PublishAsync(Message[] messages, long began)
     {
-        // Attempts begin only in the first half of MaxWait, so that the last one still has time for its reply.
+        // Attempts begin only in the first half of MaxWait, so that the last attempt still has time for its reply.
         while (backend.Time.GetElapsedTime(began) < Backend.MaxWait / 2)
         {
             // After an unknown outcome, empty requests are sent until a primary answers one. Otherwise every message
@@ -114,18 +118,18 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
                     break;
                 case MessageOutcome.Unknown when isSettled:
                     Interlocked.Increment(ref _unknownOutcomes);
-                    return PublishOutcome.Failed($"UNKNOWN the message may have been published: {NoPrimary}");
+                    return PublishOutcome.Failed($"UNKNOWN the message may have been published: {NoAnswerReason}");
                 default:
                     await Task.Delay(Backend.RetryPause, backend.Time);
                     break;
             }
         }
 
-        return PublishOutcome.Failed(Errors.NothingDone($"{NoPrimary}, or too many messages wait there"));
+        return PublishOutcome.Failed(Errors.NothingDone($"{NoAnswerReason}, or too many messages wait there"));
     }
 
     /// <summary>
-    /// Adds channels or patterns. Calls <paramref name="confirm"/> with each one and the client's new number of
+    /// Adds channels or patterns. Calls <paramref name="confirm"/> with each name and the client's new number of
     /// subscriptions. Waits up to <see cref="Backend.MaxWait"/> for a primary. Returns the error, or null.
     /// </summary>
     public async Task<string?> SubscribeAsync(
@@ -159,12 +163,12 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
             await Task.Delay(Backend.RetryPause, backend.Time);
         }
 
-        return Errors.NothingDone(NoPrimary);
+        return Errors.NothingDone(NoAnswerReason);
     }
 
     /// <summary>
-    /// Removes the named channels or patterns, or all if there are no names. Returns each with the remaining number of
-    /// subscriptions.
+    /// Removes the named channels or patterns, or all if there are no names. Returns each removed name with the
+    /// client's remaining number of subscriptions.
     /// </summary>
     public List<Unsubscribed> Unsubscribe(Mailbox mailbox, string[] names, bool arePatterns)
     {
@@ -207,11 +211,12 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     }
 
     /// <summary>
-    /// Sends a push to one subscriber of a channel. Returns false if it has unsubscribed or is closed.
+    /// Sends a push to one subscriber of a channel. Returns false if that session no longer subscribes, or its mailbox
+    /// is closed.
     /// </summary>
     public bool TrySend(string channel, int sessionId, Push push)
     {
-        // The lock keeps the session from unsubscribing after it was found and before the push is added.
+        // The lock keeps the session from unsubscribing between FindSubscriber and TryAdd.
         lock (_lock)
         {
             Mailbox? mailbox = FindSubscriber(channel, sessionId);
@@ -250,10 +255,10 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         return opened.Task;
     }
 
-    // Opens a link at the primary, and polls it for messages until it is lost or no longer used.
+    // Opens a link at the primary, and polls for messages until the link is lost or no longer used.
     private async Task RunLinkAsync(TaskCompletionSource<bool> opened)
     {
-        string reason = NoPrimary;
+        string reason = NoAnswerReason;
         try
         {
             MessageReply reply = await ExchangeAsync(new MessageRequest(MessageRequestKind.Join));
@@ -265,13 +270,14 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
                 if (reply.Messages is { } messages)
                 {
                     int[] receivers = Array.ConvertAll(messages, Deliver);
-                    // The next poll confirms this reply by its number, and reports how many receivers each message had.
+                    // The higher Number confirms this reply to the primary. The next poll also reports how many
+                    // receivers each message had.
                     poll = poll with { Number = poll.Number + 1, Receivers = receivers };
                 }
 
                 bool isStopping = backend.Stopping.IsCancellationRequested;
-                // Ends the link if the process stops, or if the link is unused. An unused link has no subscribers to
-                // disconnect, so the reason is not logged for it.
+                // Ends the link if the process stops, or if the link is unused. The reason names only the stop, because
+                // TryEndLink logs a reason only if there are subscribers.
                 if (TryEndLink(opened.Task, onlyIfUnused: !isStopping, reason: "this process stops"))
                 {
                     await ExchangeAsync(poll with { Kind = MessageRequestKind.Leave });
@@ -308,7 +314,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
 
             if (link != _link)
             {
-                return true; // it has already ended, and the subscribers belong to a newer link
+                return true; // this link has already ended, and the subscribers belong to a newer link
             }
 
             subscribers = [.. _channels.All.Union(_patterns.All)];
@@ -341,8 +347,8 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         return hasSubscribers || backend.Time.GetElapsedTime(_lastSubscribeAt) < UnusedLinkLifetime;
     }
 
-    // If matching takes too long, disconnects the subscribers with the most patterns. Otherwise the primary would end
-    // the link, and all subscribers would be disconnected. Called under the lock.
+    // If matching takes too long, disconnects the subscribers with the most patterns. Otherwise the polls would fall
+    // behind, the primary would end the link, and all subscribers would be disconnected. Called under the lock.
     private void LimitMatchingTime()
     {
         if (
@@ -362,8 +368,8 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         _matchingSince = backend.Time.GetTimestamp();
     }
 
-    // Adds a message to the mailboxes of its subscribers, and returns their number. A message without a payload comes
-    // from CountAsync of some process: it only counts the subscribers of the channel.
+    // Adds a message to the mailboxes of its subscribers, and returns the number of receivers. A message without a
+    // payload comes from CountSubscribersAsync in any process, and only counts the subscribers of the channel.
     private int Deliver(Message message)
     {
         string channel = Encoding.Latin1.GetString(message.Channel);

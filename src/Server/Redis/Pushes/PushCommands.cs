@@ -38,8 +38,8 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     }
 
     /// <summary>
-    /// Returns the error if a client may not use a channel or a pattern, or null. If its access token has a prefix for
-    /// keys, its channels must begin with that prefix too.
+    /// Returns the error if a client may not use a channel or a pattern, or null. If the client's access token is
+    /// limited to a prefix of keys, the client's channels must begin with that prefix too.
     /// </summary>
     public static string? CheckChannel(IClient client, byte[] name, bool isPattern)
     {
@@ -157,7 +157,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         return null;
     }
 
-    // Confirms one subscription or its end, and remembers how many subscriptions the client has after it.
+    // Confirms that one subscription has begun or ended, and stores the client's new number of subscriptions.
     private void WriteConfirmation(string command, string? channelOrPattern, int subscriptionCount)
     {
         _subscriptionCount = subscriptionCount;
@@ -235,8 +235,8 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         return null;
     }
 
-    // In Redis, CLIENT CACHING selects whether the next read is tracked. Here it has no effect, because all reads are
-    // tracked. The client only gets more invalidations than it needs.
+    // In Redis, CLIENT CACHING selects whether the next read is tracked. Here the command has no effect, because all
+    // reads are tracked. The client only gets more invalidations than it needs.
     private string? AcceptCaching()
     {
         if (Tracking is null)
@@ -360,7 +360,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     }
 
     // The access tokens of both clients must allow the same prefix of keys. Otherwise the target of the redirect would
-    // see keys that it may not read.
+    // see keys that its own access token does not allow.
     private bool CanRedirectTo(long sessionId)
     {
         Mailbox? target = backend.Messages.FindSubscriber(KeyTracker.Channel, int.CreateSaturating(sessionId));

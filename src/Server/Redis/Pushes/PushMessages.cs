@@ -4,8 +4,8 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Pushes;
 
 /// <summary>
-/// Creates the pushes of a process, and limits their memory. Mailboxes share the pushes, so together they hold at most
-/// <see cref="MaxLagBytes"/>. A client that lags behind further is disconnected. Thread-safe.
+/// Creates the pushes of a process, and limits their memory. Mailboxes share the pushes, so all mailboxes together hold
+/// at most <see cref="MaxLagBytes"/>. A client whose lag exceeds that limit is disconnected. Thread-safe.
 /// </summary>
 internal sealed class PushMessages
 {
@@ -41,13 +41,15 @@ internal sealed class PushMessages
     }
 
     /// <summary>Creates a push.</summary>
-    /// <param name="tail">Its last element, already encoded in RESP.</param>
-    /// <param name="isTailCounted">True if an earlier push shares the tail, so its memory is already counted.</param>
+    /// <param name="tail">The last element of the push, already encoded in RESP.</param>
+    /// <param name="isTailCounted">
+    /// True if an earlier push shares the tail, so the tail's memory is already counted.
+    /// </param>
     /// <param name="words">The elements in front of the tail, such as "message" and the channel.</param>
     public Push Create(byte[] tail, bool isTailCounted, params ReadOnlySpan<string> words)
     {
         // The head begins with the number of elements, without a type marker in front. The marker differs between RESP2
-        // and RESP3, so RespWriter.Push adds it for each receiver.
+        // and RESP3, so RespWriter.Push adds the marker for each receiver.
         int elementCount = words.Length + 1; // the words and the tail
         var head = new RespWriter();
         head.Raw(Encoding.ASCII.GetBytes($"{elementCount}\r\n"));

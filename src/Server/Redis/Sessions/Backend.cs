@@ -12,23 +12,25 @@ namespace Diststore.Server.Redis.Sessions;
 /// <summary>
 /// Calls the cluster for all sessions of a process. No call takes longer than <see cref="MaxWait"/>. A token here is
 /// always an idempotency token. A run is "unsettled" if its outcome is unknown and it may still take effect. To settle
-/// it means to make sure that it cannot take effect later. Thread-safe.
+/// a run means to make sure that the run cannot take effect later. Thread-safe.
 /// </summary>
-/// <param name="store">The node or the gateway. For messages it must also be an <see cref="IMessageBus"/>.</param>
+/// <param name="store">
+/// The node or the gateway. For published messages, the store must also be an <see cref="IMessageBus"/>.
+/// </param>
 /// <param name="time">The clock.</param>
-/// <param name="random">Creates idempotency tokens. It must be thread-safe if sessions run on several threads.</param>
+/// <param name="random">Creates idempotency tokens. Must be thread-safe if sessions run on several threads.</param>
 /// <param name="logger">The log.</param>
 internal sealed class Backend(IDiststore store, TimeProvider time, Random random, ILogger logger)
 {
     /// <summary>
-    /// The longest wait for a reply. It must stay well below 5 s. After about that time, client libraries repeat a
-    /// command themselves, and it could be done twice.
+    /// The longest wait for a reply. It must stay well below 5 s. Client libraries repeat a command after about 5 s
+    /// without a reply, so the command could be executed twice.
     /// </summary>
     public static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(3);
 
     /// <summary>
-    /// The longest wait of a command whose client has closed the connection. It is not zero, because some clients send
-    /// commands and close at once, or close only their sending side.
+    /// The longest wait of a command whose client has closed the connection. The wait is not zero, because some clients
+    /// send commands and close at once, or close only their sending side.
     /// </summary>
     public static readonly TimeSpan MaxWaitWithoutClient = TimeSpan.FromMilliseconds(500);
 
@@ -38,16 +40,17 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     private const int HashBytes = 32; // the size of a SHA-256: of an idempotency key's hash, and of a fingerprint
     private const string NoAnswer = "no primary answered in time";
 
-    // No attempt begins after this time. It is below MaxWait, so a run that was never sent fails with "nothing was
-    // done" and not with an unknown outcome.
+    // No attempt begins later than this after the start of a command. The margin before MaxWait lets a run that was
+    // never sent fail with "nothing was done", and not with an unknown outcome.
     private static readonly TimeSpan AttemptDeadline = MaxWait - TimeSpan.FromMilliseconds(250);
 
     private static readonly ReadResult TimedOutRead = new(ReadOutcome.Unavailable, Entry: null, Node: "", NoAnswer);
 
-    // A fingerprint detects an idempotency key that is reused for another request. Runs have random keys and need none.
+    // A fingerprint detects an idempotency key that is reused for another request. The idempotency keys of runs are
+    // random, so runs need no fingerprint.
     private static readonly byte[] NoFingerprint = new byte[HashBytes];
 
-    // A committed position from the replies to recent writes. Each new idempotency token carries it.
+    // A committed position from the replies to recent writes. Each new idempotency token carries this position.
     private readonly RecentPosition _recentPosition = new(time);
     private int _lastSessionId; // interlocked
 
@@ -57,12 +60,12 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <summary>True if clients may delete all keys of database 0.</summary>
     public bool AllowsFlush { get; init; }
 
-    /// <summary>Cancelled when the host stops. It ends the work in the background.</summary>
+    /// <summary>Cancelled when the host stops. Ends the work in the background.</summary>
     public CancellationToken Stopping { get; init; }
 
     /// <summary>
-    /// Limits the FLUSHDB, FLUSHALL and SCRIPT FLUSH commands in progress to the number of databases. A further one is
-    /// refused.
+    /// Limits the FLUSHDB, FLUSHALL and SCRIPT FLUSH commands in progress to the number of databases. A further flush
+    /// is refused.
     /// </summary>
     public SemaphoreSlim FlushSlots { get; } = new(Databases.Count);
 
@@ -95,14 +98,18 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <summary>Returns an id for <see cref="ListQuery.Snapshot"/>.</summary>
     public Guid NewSnapshotId() => RandomIds.Create(random);
 
-    /// <summary>Sends a run to the primary. After a failover, repeats it with the same idempotency token.</summary>
+    /// <summary>
+    /// Sends a run to the primary. After a failover, repeats the run with the same idempotency token.
+    /// </summary>
     /// <param name="commands">At least one command.</param>
-    /// <param name="mayWrite">True if one of them may write.</param>
+    /// <param name="mayWrite">True if one of the commands may write.</param>
     /// <param name="unsettled">
-    /// The token of an earlier run of this client whose outcome is unknown. That run may still take effect.
+    /// The idempotency token of an earlier run of this client whose outcome is unknown. That run may still take effect.
     /// </param>
     /// <param name="began">The timestamp from which <see cref="MaxWait"/> counts; null for now.</param>
-    /// <param name="clientGone">Shortens the wait to <see cref="MaxWaitWithoutClient"/>.</param>
+    /// <param name="clientGone">
+    /// Cancelled when the client has gone. That shortens the wait to <see cref="MaxWaitWithoutClient"/>.
+    /// </param>
     public async Task<RunOutcome> RunAsync(
         Command[] commands,
         bool mayWrite,
@@ -181,7 +188,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     public ValueTask<ReadResult> GetAsync(string key, bool isStrong, long? began = null)
     {
         // After the command's deadline, no read is started. Otherwise a transaction with thousands of scripts would
-        // start all its remaining reads at once, because none of them is awaited any more.
+        // start all its remaining reads at once, because WithinMaxWaitAsync no longer waits for any read.
         if (began is { } timestamp && time.GetElapsedTime(timestamp) >= MaxWait)
         {
             return ValueTask.FromResult(TimedOutRead);
@@ -197,7 +204,8 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     }
 
     /// <summary>
-    /// Reads as many of the keys as fit into one result, at least one. A strong read returns them from one state.
+    /// Reads as many of the keys as fit into one result, at least one. A strong read takes all entries from the same
+    /// state of the store.
     /// </summary>
     public ValueTask<MultiGetResult> GetManyAsync(string[] keys, bool isStrong) =>
         WithinMaxWaitAsync(
@@ -239,24 +247,25 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         return await result;
     }
 
-    // A strong read never uses a copy, so it does not keep its result as a copy either (NoStore).
+    // A strong read never uses a copy. NoStore keeps the read from creating a copy too.
     private static ReadOptions OptionsOf(bool isStrong) => new(IsStrong: isStrong, NoStore: isStrong);
 
-    // Settles a run whose outcome is unknown: sends an empty run with the same token, so the primary ignores the
-    // original if it arrives later. Otherwise it could overwrite the client's next write. Returns the failure, or null.
+    // Settles a run whose outcome is unknown, by sending an empty run with the same idempotency token. The primary then
+    // ignores the original run if that run arrives later. Otherwise the original run could overwrite the client's next
+    // write. Returns null if the run is settled, or else the outcome for the client's new command.
     private async Task<RunOutcome?> SettleAsync(IdempotencyToken unsettled, long began)
     {
         Command noOp = InternalCommands.Literal([]);
         Transaction empty = Transaction.OfRun([noOp], unsettled, MaxValueBytes) with { IsRepeat = true };
         RunOutcome outcome = await SendAsync(empty, began, CancellationToken.None);
-        // If the earlier run is still unsettled, the client's new command is not sent. So its error is "nothing was
-        // done".
+        // If the earlier run is still unsettled, the client's new command is not sent. So the new command fails with
+        // "nothing was done".
         return outcome.Unsettled is null ? null : RunOutcome.Failed(Errors.NothingDone(NoAnswer), unsettled);
     }
 
-    // Sends a run until the primary answers or the time is up. After the first unknown outcome, the run is marked as a
-    // repeat. Its token then keeps the committed position from before the first attempt, so that the primary can tell
-    // whether the idempotency record may have expired.
+    // Sends a run until the primary answers or the time is up. After the first unknown outcome, the run is marked with
+    // IsRepeat. From then on, the idempotency token keeps its committed position, which is from before that attempt.
+    // The primary uses the position to tell whether the run's idempotency record may have expired.
     private async ValueTask<RunOutcome> SendAsync(Transaction run, long began, CancellationToken clientGone)
     {
         TimeSpan timeLeft = TimeLeft(began, AttemptDeadline);
@@ -275,7 +284,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
             WriteResult result = await WithinMaxWaitAsync(
                 store.WriteAsync(run, stopAttempts.Token),
                 began,
-                late: new WriteResult(WriteOutcome.Unknown, default, "", NoAnswer)
+                late: new WriteResult(WriteOutcome.Unknown, Version: default, Node: "", NoAnswer)
             );
             _recentPosition.Update(result);
             if (result.Run is not null)
@@ -285,19 +294,21 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
 
             if (result.Outcome == WriteOutcome.Outdated && run.IsRepeat)
             {
-                // An earlier attempt may have taken effect, but its record may have expired. The primary refuses all
-                // further attempts as outdated, so the run is settled and its token is not returned.
+                // An earlier attempt may have taken effect, but its idempotency record may have expired. The primary
+                // refuses all further attempts as outdated, so the run is settled, and RunOutcome.Unsettled stays null.
                 return RunOutcome.Failed(Errors.UnknownOutcome("the primary no longer remembers its outcome"));
             }
 
-            // A primary that knows Redis commands never answers a run with this outcome. Only an older version does.
+            // A primary that knows Redis commands never answers a run with this outcome. Only a primary with an older
+            // release of Diststore does.
             if (result.Outcome == WriteOutcome.ConditionFailed)
             {
                 return FailureOf(run, "the primary does not know commands; upgrade it");
             }
 
-            // The run may have taken effect. That is impossible without a token, because such a run only reads. It is
-            // also impossible if the token has no position, because the primary refuses such a run as outdated.
+            // After an unknown outcome, the run may have taken effect, so further attempts are repeats. Two kinds of
+            // run cannot have had an effect: a run without an idempotency token only reads, and the primary refuses a
+            // run as outdated if its token has no position.
             if (result.Outcome == WriteOutcome.Unknown && run.IdempotencyToken?.Position is not null)
             {
                 run = run with { IsRepeat = true };
@@ -333,7 +344,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
 
     private IdempotencyToken NewIdempotencyToken()
     {
-        // Redis clients send no idempotency key. Random bytes take the place of its hash.
+        // Redis clients send no idempotency key. Random bytes stand in for the hash of an idempotency key.
         Span<byte> hash = stackalloc byte[HashBytes];
         random.NextBytes(hash);
         return new IdempotencyToken(
@@ -346,11 +357,13 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
 }
 
 /// <summary>The outcome of a run.</summary>
-/// <param name="Result">Its result, if the primary has answered.</param>
+/// <param name="Result">The result; null if the run has failed.</param>
 /// <param name="Error">
-/// Otherwise the error. It begins with UNKNOWN if the run may take effect, and else with LOADING.
+/// The error if the run has failed. The error begins with UNKNOWN if the run may take effect, and else with LOADING.
 /// </param>
-/// <param name="Unsettled">The token of a run that may still take effect. Pass it with the client's next run.</param>
+/// <param name="Unsettled">
+/// The idempotency token of a run that may still take effect. Pass this token with the client's next run.
+/// </param>
 internal readonly record struct RunOutcome(RunResult? Result, string? Error = null, IdempotencyToken? Unsettled = null)
 {
     /// <summary>Returns the outcome of a run without a result.</summary>

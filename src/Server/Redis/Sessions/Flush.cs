@@ -9,7 +9,8 @@ namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
 /// Executes one FLUSHDB, FLUSHALL or SCRIPT FLUSH. It lists the keys of a snapshot, page by page, and deletes them
-/// whatever their versions are. It ends with its reply: nothing goes on in the background. Not thread-safe.
+/// whatever their versions are. The flush is complete when the client gets the reply: nothing goes on in the
+/// background. Not thread-safe.
 /// </summary>
 /// <param name="backend">The cluster.</param>
 /// <param name="client">The connection.</param>
@@ -19,8 +20,8 @@ namespace Diststore.Server.Redis.Sessions;
 /// </param>
 internal sealed partial class Flush(Backend backend, IClient client, int database, IdempotencyToken? unsettled)
 {
-    // Once a flush may have deleted keys, it retries after an error, so that it survives a failover. It gives up after
-    // this time without progress.
+    // Once a flush may have deleted keys, it retries after an error, so that it survives a failover. The flush gives up
+    // after this time without progress.
     private static readonly TimeSpan MaxStall = TimeSpan.FromMinutes(1);
 
     private readonly long _began = backend.Time.GetTimestamp();
@@ -86,7 +87,8 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         }
 
         // Database 0 also holds the keys of HTTP clients, such as configuration and leases. Some caching libraries send
-        // FLUSHDB to clear their cache, and would delete those too. So it needs an admin and a setting.
+        // FLUSHDB to clear their cache, and would delete the keys of HTTP clients too. So a flush of database 0 needs
+        // an admin's access token and Redis:AllowFlush.
         bool deletesDatabase0 = name == "flushall" || (name == "flushdb" && database == 0);
         if (deletesDatabase0 && client.Rights < Rights.Admin)
         {
@@ -105,15 +107,16 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
             return null;
         }
 
-        // ASYNC is accepted and ignored. In Redis it only delays the release of the memory.
+        // ASYNC is accepted and ignored. In Redis, ASYNC only delays the release of the memory.
         bool isValid = options.Length == 1 && Call.Option(options[0]) is "SYNC" or "ASYNC";
         return isValid ? null : Errors.Syntax;
     }
 
     private async Task<string?> DeleteKeysOfCommandAsync(string name)
     {
-        // First settles the unsettled run: before any run that may write, even this empty one, the backend makes sure
-        // that the earlier run cannot take effect later. Otherwise it could still create a key that the listing misses.
+        // An earlier run with an unknown outcome could still create a key that the listing misses. An empty run
+        // prevents that: before it sends a run that may write, Backend.RunAsync makes sure that the earlier run cannot
+        // take effect later.
         if (Unsettled is not null)
         {
             string? error = await RunAsync(InternalCommands.Literal([]));
@@ -146,9 +149,9 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
 
     private static bool IsInDatabase0(string storedKey) => Databases.FromStored(database: 0, storedKey) is not null;
 
-    // Deletes the keys with a prefix that the filter includes and the client's access token allows. Returns the error,
-    // or null. It lists a snapshot. Otherwise the flush would never end if clients add keys faster than it deletes
-    // them.
+    // Deletes each key that begins with the prefix, passes the filter "includes", and is allowed by the client's access
+    // token. Returns the error, or null. The keys come from a snapshot. Otherwise the flush would never end if clients
+    // add keys faster than the flush deletes them.
     private async Task<string?> DeleteByPrefixAsync(string prefix, Func<string, bool> includes)
     {
         if (KeyScans.Narrow(prefix, client.Prefix) is not { } allowedPrefix)

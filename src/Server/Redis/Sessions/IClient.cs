@@ -12,66 +12,74 @@ internal enum Rights
     Admin = 3,
 }
 
-/// <summary>The connection of a <see cref="Session"/>. It provides authentication, memory and scheduling.</summary>
+/// <summary>
+/// The connection of a <see cref="Session"/>. The connection provides authentication, memory and scheduling.
+/// </summary>
 internal interface IClient
 {
     /// <summary>The address and the port of the client.</summary>
     string Address { get; }
 
-    /// <summary>The rights of the client's access token; all rights if no token is required.</summary>
+    /// <summary>The rights of the client's access token; all rights if the server requires no access token.</summary>
     Rights Rights { get; }
 
     /// <summary>
-    /// The prefix to which the client's token limits its keys, in their stored form; empty for all keys.
+    /// The prefix that the client's access token requires of each key; empty if all keys are allowed. The prefix is
+    /// compared with the stored key, which <see cref="Databases.ToStored"/> builds from the key that the client sends.
     /// </summary>
     string Prefix { get; }
 
-    /// <summary>True if clients need a token.</summary>
+    /// <summary>True if clients need an access token.</summary>
     bool RequiresToken { get; }
 
     /// <summary>Cancelled when the client has closed the connection.</summary>
     CancellationToken Disconnected { get; }
 
     /// <summary>
-    /// Uses an access token from now on. Returns false, and changes nothing, if the token is not valid, or if
+    /// Uses an access token from now on. Returns false, and changes nothing, if that token is not valid, or if
     /// <paramref name="name"/> is neither the token's name nor "default".
     /// </summary>
     bool TryAuthenticate(string name, string token);
 
-    /// <summary>Forgets the token.</summary>
+    /// <summary>Forgets the access token.</summary>
     void LogOut();
 
     /// <summary>
-    /// Reserves memory for the unsent replies. The argument is their total size, including the bytes that are already
-    /// reserved. Returns false at the memory limit.
+    /// Reserves memory for the unsent replies. <paramref name="totalBytes"/> is the size of all unsent replies,
+    /// including the bytes that are already reserved. Returns false at the memory limit.
     /// </summary>
     bool TryHoldReplies(int totalBytes);
 
     /// <summary>
-    /// Reserves memory for the waiting commands and their prepared replies. The argument is their total size, including
-    /// the bytes that are already reserved. Returns false at the memory limit.
+    /// Reserves memory for the waiting commands and their prepared replies. <paramref name="totalBytes"/> is the size
+    /// of both together, including the bytes that are already reserved. Returns false at the memory limit.
     /// </summary>
     bool TryHoldCommands(int totalBytes);
 
     /// <summary>
-    /// Counts the client as one that subscribes or tracks keys. Returns false if the process has too many of those.
+    /// Counts the client as a subscriber: a client that subscribes or tracks keys. Returns false if the process has too
+    /// many subscribers.
     /// </summary>
     bool TryBecomeSubscriber();
 
-    /// <summary>Counts a command, and writes it to the audit log if it is audited.</summary>
+    /// <summary>Reports a finished command to the metrics, the stats and the audit log.</summary>
     /// <param name="info">The command.</param>
-    /// <param name="keys">The stored keys that it names.</param>
-    /// <param name="reply">Its reply. It may be left empty unless it is an error.</param>
+    /// <param name="keys">The stored keys that the command names.</param>
+    /// <param name="reply">
+    /// The command's reply. Only an error matters, so any other reply may be passed as empty.
+    /// </param>
     /// <param name="isForwarded">True if another process was called for a read.</param>
     void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded = false);
 
     /// <summary>Logs that the connection is closed because a command with <see cref="Step.IsSetup"/> failed.</summary>
     void OnSetupFailed(string error);
 
-    /// <summary>Adds the commands that have arrived to the session, without waiting.</summary>
+    /// <summary>
+    /// Reads the commands that have already arrived, and passes them to the session. Does not wait for input.
+    /// </summary>
     void TakeArrivedCommands();
 
-    /// <summary>Closes the connection soon. Unlike the other methods, it is thread-safe.</summary>
+    /// <summary>Closes the connection soon. Only this method is thread-safe.</summary>
     void Disconnect();
 
     /// <summary>Lets other connections run.</summary>

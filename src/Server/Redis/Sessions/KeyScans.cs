@@ -9,9 +9,9 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// Executes one SCAN, KEYS or DBSIZE. It reads pages from the primary, even on <c>Redis:CopiesPort</c>. If the client's
-/// access token is limited to a prefix, it sees only the keys with that prefix. A client's key is stored behind the
-/// prefix of its database, either as it is or encoded; see <see cref="Databases"/>.
+/// Executes one SCAN, KEYS or DBSIZE. The pages of keys come from the primary, even on <c>Redis:CopiesPort</c>. If the
+/// client's access token is limited to a prefix, the client sees only the keys with that prefix. A stored key consists
+/// of the prefix of a database and the client's key, either plain or encoded; see <see cref="Databases"/>.
 /// </summary>
 internal sealed class KeyScans(Backend backend, IClient client, int database, RespWriter reply)
 {
@@ -28,8 +28,8 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         };
 
     /// <summary>
-    /// Returns the prefix of the keys that begin with both prefixes, which is the longer one. Returns null if no key
-    /// can begin with both.
+    /// Returns the longer of two prefixes if it begins with the shorter one. A key then has both prefixes exactly if it
+    /// has the returned one. Returns null if no key can have both.
     /// </summary>
     public static string? Narrow(string prefix, string other)
     {
@@ -41,8 +41,8 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return other.StartsWith(prefix, StringComparison.Ordinal) ? other : null;
     }
 
-    // Pages are in the order of the keys, so the scan ends even if its keys are rewritten. The primary keeps the
-    // cursors, so they work at every node.
+    // Pages are in the order of the keys, so the scan ends even if the client writes each key that it gets. The primary
+    // keeps the cursors, so a client can continue a scan at any node.
     private async Task<string?> ScanAsync(byte[][] arguments)
     {
         if (ScanOptions.Read(arguments, cursorAt: 1, out ScanOptions options) is { } error)
@@ -75,8 +75,8 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return type.Equals(CollectionValues.NameOf(kind), StringComparison.OrdinalIgnoreCase);
     }
 
-    // Returns the text that all matches of a pattern begin with. It ends before the first byte that is zero or not
-    // ASCII, because a stored key may have such bytes in an encoded form.
+    // Returns the text that all matches of a pattern begin with. The text ends before the first byte that is zero or
+    // not ASCII, because a stored key may have such bytes in an encoded form.
     private static string AsciiPrefixOf(byte[] pattern)
     {
         ReadOnlySpan<byte> prefix = Glob.PrefixOf(pattern);
@@ -116,9 +116,9 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         List<(string Prefix, int Sign)> ranges = [(Databases.PrefixOf(database), +1)];
         if (database == 0)
         {
-            // The prefix of database 0 is empty, so its count includes all stored keys. The keys below the reserved
-            // prefix, such as those of the other databases, are subtracted. That also subtracts the encoded keys of
-            // database 0, so they are added again.
+            // The prefix of database 0 is empty, so the first range counts all stored keys. The second range subtracts
+            // the keys that begin with Databases.Reserved, such as the keys of the other databases. The encoded keys of
+            // database 0 begin with Databases.Reserved too, so the third range adds them again.
             ranges.Add((Databases.Reserved, -1));
             ranges.Add((Databases.BinaryPrefixOf(0), +1));
         }
@@ -178,7 +178,7 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return null;
     }
 
-    // Adds the matching keys of a page to the list. Returns their memory, in bytes.
+    // Adds the matching keys of a page to "keys". Returns the memory of the added keys, in bytes.
     private async ValueTask<long> AddMatchingKeysAsync(ListedKey[] page, byte[] pattern, List<byte[]> keys)
     {
         long bytes = 0;
@@ -198,7 +198,7 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return bytes;
     }
 
-    // Writes the reply of SCAN, or without a cursor that of KEYS. Returns the error, or null.
+    // Writes the reply to SCAN, or the reply to KEYS if the cursor is null. Returns the error, or null.
     private string? WriteKeys(List<byte[]> keys, string? cursor)
     {
         int keyBytes = keys.Sum(static key => key.Length + Command.ArgumentOverheadBytes);
@@ -218,17 +218,17 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return null;
     }
 
-    // Returns the stored prefixes to list, in order to find the client's keys that begin with start. A key is stored
-    // either plain or encoded, and each form has its own prefix. The returned prefixes do not overlap, so no key is
-    // listed twice.
-    private IEnumerable<string> StoredPrefixesOf(string start)
+    // Returns the stored prefixes that together cover all keys of the client that begin with clientPrefix. A key is
+    // stored either plain or encoded, and each form has its own prefix. The returned prefixes do not overlap, so no key
+    // is listed twice.
+    private IEnumerable<string> StoredPrefixesOf(string clientPrefix)
     {
-        string plain = Databases.PrefixOf(database) + start;
+        string plain = Databases.PrefixOf(database) + clientPrefix;
         string encoded = Databases.BinaryPrefixOf(database);
         string[] prefixes = [plain, encoded];
-        if (Databases.IsReserved(database, start))
+        if (Databases.IsReserved(database, clientPrefix))
         {
-            prefixes = [encoded]; // all keys with this start are stored encoded
+            prefixes = [encoded]; // all keys that begin with clientPrefix are stored encoded
         }
         else if (encoded.StartsWith(plain, StringComparison.Ordinal))
         {

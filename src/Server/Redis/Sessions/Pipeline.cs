@@ -6,11 +6,13 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>A command of a client that waits in the <see cref="Pipeline"/>.</summary>
-/// <param name="Info">Its row in the command table; null for an unknown command.</param>
-/// <param name="Command">The command, if it has to be evaluated.</param>
-/// <param name="Reply">Its reply, if that is known without the cluster, as for PING or a syntax error.</param>
-/// <param name="SizeBytes">Its approximate memory.</param>
-/// <param name="Kind">The kind of the command, which decides where it runs.</param>
+/// <param name="Info">The command's row in <see cref="CommandTable"/>; null for an unknown command.</param>
+/// <param name="Command">The command to evaluate; null if the step has a known reply or <see cref="Work"/>.</param>
+/// <param name="Reply">
+/// The "known" reply: a reply that needs no call to the cluster, as for PING or a syntax error. Otherwise null.
+/// </param>
+/// <param name="SizeBytes">The approximate memory of the step.</param>
+/// <param name="Kind">Decides where the command runs.</param>
 /// <param name="IsStrong">True if a read needs the newest values.</param>
 internal readonly record struct Step(
     CommandInfo? Info,
@@ -22,8 +24,8 @@ internal readonly record struct Step(
 )
 {
     /// <summary>
-    /// Executes a command that is not part of a run, such as SCAN or SUBSCRIBE. It writes the reply, or returns the
-    /// error.
+    /// Executes a command that is not part of a run, such as SCAN or SUBSCRIBE. The function writes the reply, or
+    /// returns the error.
     /// </summary>
     public Func<Task<string?>>? Work { get; init; }
 
@@ -32,15 +34,16 @@ internal readonly record struct Step(
 
     /// <summary>
     /// True for commands such as SUBSCRIBE, which client libraries send when they connect and never retry. Such a
-    /// command runs even after a failed one. A temporary error closes the connection, so that the client reconnects.
+    /// command runs even if an earlier command has failed. A temporary error closes the connection, so that the client
+    /// reconnects.
     /// </summary>
     public bool IsSetup { get; init; }
 }
 
 /// <summary>
 /// Executes the commands of one client in their order. Reads are evaluated here, on entries from the backend. A write
-/// goes to the primary in one run with all commands behind it, up to a script or a PUBLISH. The next run waits for the
-/// answer; otherwise it could overtake the first. Not thread-safe.
+/// goes to the primary in one run with all commands behind it, up to a script or a PUBLISH. Each run waits until the
+/// previous run is answered; otherwise it could overtake that run. Not thread-safe.
 /// </summary>
 internal sealed class Pipeline(Backend backend, IClient client, RespWriter replies)
 {
@@ -50,8 +53,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     /// <summary>The number of commands after which a connection yields to other connections.</summary>
     public const int MaxCommandsAtOnce = 100;
 
-    // A reply up to this size needs no reservation: it uses the memory that was reserved for its command. Refusing it
-    // would save nothing, because the out-of-memory error would be as long.
+    // A reply up to this size needs no reservation: it uses the memory that was reserved for its command. Refusing such
+    // a reply would save nothing, because the error Errors.NoMemory is about as long.
     private const int ShortReplyBytes = 128;
 
     // The memory that is reserved for the next reply before a further command begins.
@@ -59,13 +62,13 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
 
     private readonly Queue<Step> _steps = new();
 
-    // The token of an earlier run whose outcome is unknown. The next write first "settles" that run: it makes sure that
-    // the run cannot take effect later.
+    // The idempotency token of an earlier run whose outcome is unknown. Before the next write, Backend.RunAsync
+    // "settles" that run: it makes sure that the run cannot take effect later.
     private IdempotencyToken? _unsettled;
 
     /// <summary>
-    /// True if a call to the cluster has failed. All waiting commands then fail at once. Otherwise their waits would
-    /// add up, and a write could take effect long after its client has repeated it.
+    /// True if a call to the cluster has failed. All waiting commands then fail at once. Otherwise their timeouts would
+    /// add up, and a write could take effect long after the client has given up and sent the write again.
     /// </summary>
     public bool HasFailed { get; private set; }
 
@@ -78,18 +81,18 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     /// <summary>True if the reply of the first command is known.</summary>
     public bool IsFirstReplyKnown => _steps.TryPeek(out Step first) && first.Reply is not null;
 
-    /// <summary>Called with the versions of the keys of WATCH; with null if they are unknown.</summary>
+    /// <summary>Called with the versions of the keys of WATCH; with null if WATCH has failed.</summary>
     public required Action<IEnumerable<KeyVersion>?> OnWatched { get; init; }
 
     /// <summary>Called with each command of a run and its reply, before the reply is written.</summary>
     public required Action<Step, byte[]> OnRunCommandAnswered { get; init; }
 
-    /// <summary>Called with the error of a setup command: one that has <see cref="Step.IsSetup"/>.</summary>
+    /// <summary>Called with the error of a command that has <see cref="Step.IsSetup"/>.</summary>
     public required Action<string> OnSetupFailed { get; init; }
 
     /// <summary>
-    /// Returns true if another command may run before the replies are sent. Reserves twice their size, because their
-    /// buffer can double.
+    /// Returns true if another command may run before the replies are sent. Reserves memory for the unsent replies and
+    /// the next reply. The reservation is twice their size, because the buffer of the replies can double.
     /// </summary>
     public bool TryReserveNextReply() =>
         replies.Length < MaxBytes && client.TryHoldReplies(2 * (replies.Length + NextReplyBytes));
@@ -101,8 +104,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     }
 
     /// <summary>
-    /// Executes FLUSHDB, FLUSHALL or SCRIPT FLUSH. Like each write, it first settles an earlier run whose outcome is
-    /// unknown. Writes the reply, or returns the error.
+    /// Executes FLUSHDB, FLUSHALL or SCRIPT FLUSH. Like each write, the flush first settles an earlier run whose
+    /// outcome is unknown. Writes the reply, or returns the error.
     /// </summary>
     public async Task<string?> FlushAsync(int database, string name, byte[][] arguments)
     {
@@ -119,7 +122,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         SizeBytes = 0;
     }
 
-    /// <summary>Prepares for the next commands, after all waiting ones have their replies.</summary>
+    /// <summary>Prepares for the next commands, after all waiting commands have their replies.</summary>
     public void OnDrained()
     {
         HasFailed = false;
@@ -129,7 +132,9 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
     }
 
-    /// <summary>Executes the first command, and perhaps some behind it.</summary>
+    /// <summary>
+    /// Executes the first command, and the following commands that can share its call to the cluster.
+    /// </summary>
     public ValueTask ExecuteAsync()
     {
         Step first = _steps.Peek();
@@ -145,13 +150,13 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
 
         bool isPlainRead = first.Kind == CommandKind.Read && command.Keys.Length <= MultiGetRequest.MaxKeys;
-        // After a failure, reads take this way too. SendRunAsync then fails all commands without a call.
+        // After a failure, reads go to SendRunAsync too, which then fails the commands without calling the cluster.
         if (HasFailed || !isPlainRead)
         {
             return new ValueTask(SendRunAsync(maxCommands: int.MaxValue));
         }
 
-        // A strong read costs a call to the primary, so it is batched with the reads behind it.
+        // A strong read costs a call to the primary, so the following reads share that call.
         bool mayBeBatched = first.IsStrong && _steps.Count > 1;
         if (first.Info!.Name == "get" && !mayBeBatched)
         {
@@ -228,7 +233,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
 
         MultiGetResult result = await backend.GetManyAsync([.. keys], isStrong);
-        // For many keys, Found means that the read has succeeded. A missing key is a null among the entries.
+        // For many keys, Found means that the read has succeeded. A key that does not exist is a null among the
+        // entries.
         if (result.Read.Outcome != ReadOutcome.Found)
         {
             HasFailed = true;
@@ -236,8 +242,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
         else if (result.Entries.Count < _steps.Peek().Command!.Keys.Length)
         {
-            // The first command's values do not fit into one result. The primary evaluates it, and loads only what it
-            // needs.
+            // The first command's values do not fit into one result. So the primary evaluates that command, and loads
+            // only the values that the command needs.
             await SendRunAsync(maxCommands: 1);
         }
         else
@@ -246,8 +252,9 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
     }
 
-    // Evaluates the first waiting commands. There is one entry for each of their keys, in the same order, but the last
-    // entries may be missing. Commands that are not evaluated here stay in the queue, and read their keys again later.
+    // Evaluates the first waiting commands. The entries belong to the keys of these commands, in the same order. The
+    // list can end early, because a result has a size limit. Commands that are not evaluated here stay in the queue,
+    // and read their keys again later.
     private void FinishReads(IReadOnlyList<Entry?> entries, bool isForwarded)
     {
         int nextEntry = 0;
@@ -260,7 +267,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
                 return;
             }
 
-            // The first command always runs. Each further one must stay within the limits.
+            // The first command always runs. A further command runs only within MaxBytes and the memory limit.
             if (nextEntry > 0 && (replies.Length + evaluatedBytes >= MaxBytes || !TryReserveNextReply()))
             {
                 return;
@@ -281,14 +288,15 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
                 nextEntry++;
             }
 
-            // These commands need no clock. Those that do have the kind ReadAtPrimary.
+            // A command of the kind Read never looks at the time, so "now" is a placeholder. Reads that need the time
+            // have the kind ReadAtPrimary.
             var space = new KeySpace(states, now: default, backend.MaxValueBytes);
             Finish(CommandEvaluator.Instance.Evaluate(command, space), isForwarded);
             evaluatedBytes += space.UsedBytes;
         }
     }
 
-    // GET is the most frequent command. It bypasses the evaluator, so that its value is copied only once.
+    // GET is the most frequent command. GET bypasses CommandEvaluator, so that the value is copied only once.
     private void FinishGet(Entry? entry, bool isForwarded)
     {
         if (CollectionValues.KindOf(entry?.ContentType) != ValueKind.String)
@@ -335,12 +343,11 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         FinishRun(outcome, commands.Length);
     }
 
-    // Scripts and messages have runs of their own. All other commands go to the primary together, like writes.
+    // Scripts and PUBLISH commands have runs of their own. All other commands go to the primary together, like writes.
     private static CommandKind RunKindOf(Step step) =>
         step.Kind is CommandKind.Script or CommandKind.Publish ? step.Kind : CommandKind.Write;
 
-    // Returns the first commands that fit into one run. It skips steps whose reply is already known, so they do not end
-    // the run.
+    // Returns the first commands that fit into one run. A step with a known reply is skipped, and does not end the run.
     private Command[] CollectRun(CommandKind runKind, int maxCommands, out bool mayWrite)
     {
         var commands = new List<Command>();
@@ -370,7 +377,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         return [.. commands];
     }
 
-    // The primary may have evaluated only the first commands of the run. The others stay for the next run.
+    // The primary may have evaluated only the first commands of the run. The other commands stay for the next run.
     private void FinishRun(RunOutcome outcome, int sentCommands)
     {
         RunResult? result = outcome.Result;
@@ -381,14 +388,15 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             FinishKnownReplies();
             Step step = _steps.Peek();
 
-            // The primary answers a repeated run from its idempotency record. If a reply was too long for that record,
-            // it is null here.
+            // The primary answers a repeated run from its idempotency record. A reply that was too long for that record
+            // is null here.
             byte[]? reply = errorReply ?? result!.Replies[i];
             reply ??= RespWriter.ErrorOf(Errors.ReplyLost);
             if (step.Info?.Name == "watch")
             {
-                // Versions lists the versions of the run's keys. Those of WATCH are the last ones, because the session
-                // adds no command behind WATCH. A reply that begins with "+" is a status, here OK.
+                // RunResult.Versions has the versions of the run's keys. The keys of WATCH come last, because
+                // Session.AddDataCommand lets no command follow WATCH in the pipeline. A reply that begins with "+" is
+                // a status, here OK.
                 bool isOk = reply.AsSpan().StartsWith("+"u8);
                 OnWatched(isOk ? result!.Versions.TakeLast(step.Command!.Keys.Length) : null);
             }
@@ -414,8 +422,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         SizeBytes -= step.SizeBytes;
         if (step.Command is not { } command)
         {
-            // This reply needs no reservation. Its step was counted in the memory of the commands, which the connection
-            // keeps until it has reserved memory for the replies.
+            // This reply needs no reservation, because the memory for the commands includes step.SizeBytes.
+            // RedisConnection.ExecuteAsync releases that memory only after the replies have their own, or are sent.
             replies.Raw(reply);
             return;
         }
@@ -429,8 +437,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         replies.Raw(reply);
 
         // A script can return any error text, so the audit log and the statistics get a plain ERR. Otherwise a script
-        // could have its writes audited as refused, or put a stored value into the audit log. A reply that begins with
-        // "-" is an error. After a failure of the cluster, the error is not the script's own.
+        // could return NOPERM and so make its writes look refused, or put a stored value into the audit log. A reply
+        // that begins with "-" is an error. After a failure of the cluster, the error is not the script's own.
         bool isScriptError = step.Kind == CommandKind.Script && !HasFailed && reply.StartsWith("-"u8);
         ReadOnlySpan<byte> reportedReply = isScriptError ? "-ERR\r\n"u8 : reply;
         string[] keys = command.Parts is null ? command.Keys : [.. command.Parts.SelectMany(static part => part.Keys)];

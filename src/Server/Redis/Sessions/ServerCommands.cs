@@ -6,24 +6,24 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// Executes the commands that concern the connection or describe the server. Keeps the state that they set, such as the
-/// selected database and the client's name. Not thread-safe.
+/// Executes the commands that concern the connection or describe the server. Keeps the state that these commands set,
+/// such as the selected database and the client's name. Not thread-safe.
 /// </summary>
 /// <param name="backend">The cluster.</param>
 /// <param name="client">The connection.</param>
-/// <param name="reply">Receives the replies. Its protocol is that of the session.</param>
+/// <param name="reply">Receives the replies. This writer also holds the session's version of the protocol.</param>
 internal sealed class ServerCommands(Backend backend, IClient client, RespWriter reply)
 {
     // Clients decide by this version which commands they can use.
     private const string RedisVersion = "7.4.0";
     private const string DefaultUser = "default";
-    private const string WrongTokenError = "WRONGPASS invalid username-password pair or user is disabled.";
+    private const string WrongAccessTokenError = "WRONGPASS invalid username-password pair or user is disabled.";
     private const string NoTokenRequiredError =
         "ERR AUTH <password> called without any password configured for the default user. "
         + "Are you sure your configuration is correct?";
     private const int MaxNameBytes = 256;
 
-    // The settings of Redis that CONFIG GET reports. They are fixed, and only describe how Diststore behaves.
+    // The settings of Redis that CONFIG GET reports. The values are fixed, and only describe how Diststore behaves.
     private static readonly (string Name, string Value)[] ConfigSettings =
     [
         ("databases", $"{Databases.Count}"),
@@ -48,8 +48,8 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     /// <summary>The selected database.</summary>
     public int Database { get; set; }
 
-    // Every process reports Redis' role "master", also if it is no master of the cluster, because clients refuse to
-    // write to a replica. "loading:1" is Redis' sign that a server cannot serve commands for now.
+    // Every process reports Redis' role "master", because clients refuse to write to a replica. That role is unrelated
+    // to the masters of the cluster. "loading:1" is Redis' sign that a server cannot serve commands for now.
     private (string Name, string Text)[] InfoSections =>
         [
             (
@@ -93,8 +93,8 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
             + $"or more than {MaxNameBytes} bytes.";
     }
 
-    // Writes the reply and returns null, or returns the error. The methods for single commands that return a string,
-    // such as Auth and Select, do the same.
+    // Writes the reply and returns null, or returns the error. Auth, Select, Hello and the other methods that Dispatch
+    // calls for their result follow the same rule.
     private string? Dispatch(string name, byte[][] arguments)
     {
         string subcommand = arguments.Length > 1 ? Call.Option(arguments[1]) : "";
@@ -170,7 +170,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     {
         string userName = user is null ? DefaultUser : Errors.ToShortText(user);
         bool isValid = client.TryAuthenticate(userName, Encoding.UTF8.GetString(token));
-        return isValid ? null : WrongTokenError;
+        return isValid ? null : WrongAccessTokenError;
     }
 
     private string? Select(byte[] index)
@@ -352,7 +352,8 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
 
     private string? DescribeCommands(byte[][] arguments)
     {
-        // COMMAND without a subcommand is the same as COMMAND INFO. Names of commands can follow these two words.
+        // COMMAND without a subcommand is the same as COMMAND INFO. The arguments after COMMAND INFO name the commands
+        // to describe.
         string subcommand = arguments.Length > 1 ? Call.Option(arguments[1]) : "INFO";
         switch (subcommand)
         {
@@ -387,7 +388,8 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         }
     }
 
-    // A description has the name, the arity, the flags, the first key, the last key, and the step between keys.
+    // A description has the name, the arity, the flags, the positions of the first and the last key, and the step
+    // between keys.
     private static void WriteDescription(RespWriter reply, CommandInfo? command)
     {
         if (command is null)

@@ -8,12 +8,12 @@ namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
 /// The state of one client: its database, its transaction and its watched keys. A command first waits here as a
-/// request. The session then checks it, and passes it to the <see cref="Pipeline"/> as a step. A token here is the
-/// client's access token. Knows no sockets. Not thread-safe.
+/// request. The session then checks the request, and passes it to the <see cref="Pipeline"/> as a step. A token here is
+/// the client's access token. The session knows no sockets. Not thread-safe.
 /// </summary>
 internal sealed class Session
 {
-    // The memory for the array of a request's arguments, and for its slot in a queue that grows by doubling.
+    // The memory for the array of a request's arguments, and for the request's slot in a queue that grows by doubling.
     private const int RequestOverheadBytes = 96;
 
     private static readonly byte[] QueuedReply = "+QUEUED\r\n"u8.ToArray();
@@ -32,17 +32,17 @@ internal sealed class Session
     private int _requestBytes;
     private int _watchedBytes;
 
-    // True if the pipeline must run empty before it gets further commands. Its last command, such as WATCH or
-    // SUBSCRIBE, changes the meaning of the next ones.
+    // True if the pipeline gets no further commands until it is empty. The reason is a command such as WATCH or
+    // SUBSCRIBE at the end of the pipeline, which changes the meaning of the following commands.
     private bool _waitsForPipeline;
     private PushCommands? _pushCommands; // created by the first command for subscriptions or tracking
     private bool _hasWatchFailed; // true if a WATCH has not learned the versions of its keys
-    private int? _databaseAfterExec; // the database that a SELECT inside the waiting EXEC chooses
+    private int? _databaseAfterExec; // chosen by a SELECT in the transaction whose EXEC is in the pipeline
     private Multi? _multi; // the open transaction; null outside MULTI
 
     /// <param name="backend">The cluster.</param>
     /// <param name="client">The connection.</param>
-    /// <param name="readsCopies">If true, reads may return copies. Otherwise they return the newest value.</param>
+    /// <param name="readsCopies">If true, reads may return copies. Otherwise reads return the newest value.</param>
     public Session(Backend backend, IClient client, bool readsCopies)
     {
         _backend = backend;
@@ -51,7 +51,7 @@ internal sealed class Session
         _pipeline = new Pipeline(backend, client, Replies)
         {
             OnWatched = OnWatched,
-            OnRunCommandAnswered = OnRun,
+            OnRunCommandAnswered = OnRunCommandAnswered,
             OnSetupFailed = OnSetupFailed,
         };
         _serverCommands = new ServerCommands(backend, client, _knownReply);
@@ -72,7 +72,9 @@ internal sealed class Session
     /// <summary>The memory of the waiting commands, the open transaction and the watched keys, in bytes.</summary>
     public int HeldBytes => WaitingBytes + _watchedBytes + (_multi?.SizeBytes ?? 0);
 
-    /// <summary>The client's mailbox while it has subscriptions or tracks keys, or has pushes left.</summary>
+    /// <summary>
+    /// The client's mailbox; null unless the client has subscriptions, tracks keys, or has pushes left.
+    /// </summary>
     public Mailbox? Mailbox => IsListening || HasWaitingPushes ? _pushCommands!.Mailbox : null;
 
     /// <summary>True if the client has subscriptions or tracks keys.</summary>
@@ -89,7 +91,7 @@ internal sealed class Session
 
     /// <summary>
     /// Moves pushes of about <paramref name="maxBytes"/> in total from the mailbox to the replies, unless the pipeline
-    /// has a command. Otherwise the invalidation of a key could overtake the reply with its former value.
+    /// has a command. Otherwise the invalidation of a key could overtake a reply that has the key's former value.
     /// </summary>
     public void TakePushes(int maxBytes)
     {
@@ -116,7 +118,7 @@ internal sealed class Session
         _requestBytes += request.SizeBytes + RequestOverheadBytes;
     }
 
-    /// <summary>Drops the waiting commands, replies to the first one with an error, and ends the session.</summary>
+    /// <summary>Drops the waiting commands, writes one error in place of their replies, and ends the session.</summary>
     public void CloseWith(string error)
     {
         Close();
@@ -140,7 +142,8 @@ internal sealed class Session
 
             bool hadFailed = _pipeline.HasFailed;
 
-            // Pushes are sent only while the pipeline is empty. So it gets no further commands while pushes wait.
+            // Pushes are sent only while the pipeline is empty. So while pushes wait, the pipeline must run empty
+            // before it is filled again.
             if (_pipeline.Count == 0 || !HasWaitingPushes)
             {
                 FillPipeline();
@@ -154,8 +157,8 @@ internal sealed class Session
             TakePushes(Pipeline.MaxBytes);
             if (_pipeline.HasFailed && !hadFailed)
             {
-                // The commands in the socket have waited as long as the failed one, so they must fail with it. Taking
-                // them now keeps the pipeline from running empty, which would clear HasFailed.
+                // The commands in the socket have waited as long as the failed command, so they must fail too. They are
+                // taken now, because otherwise OnDrained below would clear HasFailed before they run.
                 _client.TakeArrivedCommands();
             }
 
@@ -175,7 +178,7 @@ internal sealed class Session
         }
     }
 
-    // Moves requests to the pipeline, up to one that depends on the results of earlier ones.
+    // Moves requests to the pipeline, and stops at a request that depends on the results of earlier requests.
     private void FillPipeline()
     {
         if (_pipeline.Count == 0)
@@ -188,16 +191,17 @@ internal sealed class Session
             RespRequest request = _requests.Peek();
             CommandInfo? info = request.Error is null ? CommandTable.Find(request.Arguments[0]) : null;
 
-            // AUTH, HELLO and RESET change the token or the protocol. Earlier commands still need the old ones, so
-            // these three wait until the pipeline is empty.
+            // AUTH, HELLO and RESET change the access token or the protocol. Earlier commands must run with the
+            // previous token and protocol, so these three commands wait until the pipeline is empty.
             if (_pipeline.Count > 0 && info?.Name is "auth" or "hello" or "reset")
             {
                 break;
             }
 
-            // The next request may have a known reply, such as that of COMMAND, which can be hundreds of times as long
-            // as the request. Building many of them ahead would waste memory. So requests are added only to an empty
-            // pipeline, or if its first command waits for the cluster: then later commands can join that run.
+            // A known reply can be hundreds of times as long as its request, as for COMMAND. Building many known
+            // replies ahead would waste memory. So if the pipeline begins with a known reply, that reply is written
+            // first. Adding requests is useful only if the first command needs the cluster, because they can then join
+            // its run.
             if (_pipeline.IsFirstReplyKnown)
             {
                 break;
@@ -273,7 +277,7 @@ internal sealed class Session
             return Errors.Arity(info.Name);
         }
 
-        if (_client.Rights == Rights.None && !IsAllowedWithoutToken(info))
+        if (_client.Rights == Rights.None && !IsAllowedBeforeAuthentication(info))
         {
             return "NOAUTH Authentication required.";
         }
@@ -340,7 +344,8 @@ internal sealed class Session
         return null;
     }
 
-    private static bool IsAllowedWithoutToken(CommandInfo info) => info.Name is "auth" or "hello" or "quit" or "reset";
+    private static bool IsAllowedBeforeAuthentication(CommandInfo info) =>
+        info.Name is "auth" or "hello" or "quit" or "reset";
 
     private static bool IsAllowedWhileSubscribed(CommandInfo info) =>
         info.Name is "subscribe" or "psubscribe" or "unsubscribe" or "punsubscribe" or "ping" or "quit" or "reset";
@@ -362,7 +367,7 @@ internal sealed class Session
     }
 
     // Converts the keys of a command to their stored form, which has the prefix of the database. Returns the error, or
-    // null. If the token does not allow a key, the array has only that key, for the audit log.
+    // null. If the access token does not allow a key, "keys" has only the refused key, for the audit log.
     private string? ConvertKeys(CommandInfo info, byte[][] arguments, out string[] keys)
     {
         int count = info.CountKeys(arguments);
@@ -403,9 +408,9 @@ internal sealed class Session
 
     private void Refuse(in RespRequest request, CommandInfo? info, string[] keys, string error)
     {
-        // RespReader skips a command if there is no memory for it. If that was a setup command (see Step.IsSetup), the
-        // connection must close, so that the client library sends it again. Only the setup commands with these names
-        // can be long enough to be skipped.
+        // RespReader skips a command if there is no memory for it. If the skipped command is a setup command (see
+        // Step.IsSetup), the connection must close, so that the client library sends the command again. Other setup
+        // commands than these four are too short to be skipped.
         bool isSkippedSetup = request.SkippedName is "SUBSCRIBE" or "PSUBSCRIBE" or "CLIENT" or "SCRIPT";
         if (isSkippedSetup && Errors.IsTemporary(error))
         {
@@ -433,7 +438,7 @@ internal sealed class Session
         }
     }
 
-    // A web page can make a browser send an HTTP request whose body has commands. They must not run.
+    // A web page can make a browser send an HTTP request whose body has commands. Those commands must not run.
     private static bool LooksLikeHttp(in RespRequest request) =>
         request.Arguments.Length > 0 && Call.Option(request.Arguments[0]) is "POST" or "HOST:";
 
@@ -466,9 +471,9 @@ internal sealed class Session
         _waitsForPipeline = true;
     }
 
-    // After a temporary error, closes the connection, because a client library sends its setup commands again only when
-    // it reconnects. At the limit of subscribers, closes it too, but the client gets the error first. The pipeline has
-    // no later command, because the session has waited for this one.
+    // Closes the connection after a temporary error, because a client library repeats its setup commands only when it
+    // reconnects. Also closes the connection at the limit of subscribers (Errors.MaxClients). The pipeline has no later
+    // command, because _waitsForPipeline is set for each setup command.
     private void OnSetupFailed(string error)
     {
         if (Errors.IsTemporary(error))
@@ -501,10 +506,11 @@ internal sealed class Session
         return info is not null && info.Kind != CommandKind.Write;
     }
 
-    // Called for each command of a run, with its reply, while its step is still the first one in the pipeline.
-    private void OnRun(Step step, byte[] reply)
+    // Called for each command of a run. The command's step is still the first one in the pipeline.
+    private void OnRunCommandAnswered(Step step, byte[] reply)
     {
-        // The session adds nothing behind an EXEC that selects a database, so that EXEC is the last step.
+        // AddTransaction lets no command follow an EXEC that selects a database. So if only one step is left, this step
+        // is that EXEC.
         if (_databaseAfterExec is { } database && _pipeline.Count == 1)
         {
             if (HasTransactionRun(reply))
@@ -525,14 +531,15 @@ internal sealed class Session
     }
 
     // EXEC replies with an array if the transaction has run, and with a null array ("*-1") if a watched key has
-    // changed. The error ReplyLost also means that it has run.
+    // changed. The error ReplyLost also means that the transaction has run.
     private static bool HasTransactionRun(ReadOnlySpan<byte> execReply)
     {
         bool isArray = execReply.StartsWith("*"u8) && !execReply.StartsWith("*-"u8);
         return isArray || Errors.TextOf(execReply) == Errors.ReplyLost;
     }
 
-    // Adds a command of the kind Alone, such as SCAN or FLUSHDB. It makes its own calls and is not part of a run.
+    // Adds a command of the kind Alone, such as SCAN or FLUSHDB. Such a command makes its own calls to the cluster, and
+    // is not part of a run.
     private void AddStandaloneCommand(CommandInfo info, RespRequest request)
     {
         int database = _serverCommands.Database;
@@ -606,7 +613,7 @@ internal sealed class Session
         return arguments.Skip(FirstOption).Any(static option => Ascii.EqualsIgnoreCase(option, "GET"u8));
     }
 
-    // Executes a command of the kind Session. Its reply waits in the pipeline behind those of earlier commands.
+    // Executes a command of the kind Session. The reply waits in the pipeline behind the earlier commands.
     private void ExecuteSessionCommand(CommandInfo info, byte[][] arguments)
     {
         if (info.Name == "exec" && _multi is { IsAborted: false })
@@ -679,7 +686,7 @@ internal sealed class Session
     {
         switch (info.Name)
         {
-            case "exec": // only that of an aborted transaction arrives here
+            case "exec": // arrives here only if the transaction is aborted
                 _knownReply.Error("EXECABORT Transaction discarded because of previous errors.");
                 EndTransactionAndWatch();
                 break;
@@ -696,8 +703,8 @@ internal sealed class Session
         }
     }
 
-    // Executes the command now, and stores its reply as a part of the transaction. A SELECT changes only the database
-    // of the transaction, until EXEC has run.
+    // Executes the command now, and stores its reply as a part of the transaction. A SELECT changes only
+    // multi.Database. The session takes over that database after EXEC has run.
     private void QueueServerCommand(CommandInfo info, byte[][] arguments, Multi multi)
     {
         int sessionDatabase = _serverCommands.Database;
@@ -780,7 +787,7 @@ internal sealed class Session
         IsClosing = true;
     }
 
-    // An open transaction: the commands since MULTI. After an error it is aborted, and keeps no commands.
+    // An open transaction: the commands since MULTI. After an error, the transaction is aborted, and keeps no commands.
     private sealed class Multi
     {
         public List<Command> Parts { get; private set; } = [];
@@ -791,7 +798,7 @@ internal sealed class Session
 
         public required int Database { get; set; }
 
-        // Decides where the transaction runs. Even one that only reads runs at the primary.
+        // Decides where the transaction runs. Even a transaction that only reads runs at the primary.
         public CommandKind Kind { get; private set; } = CommandKind.ReadAtPrimary;
 
         public bool IsAborted { get; private set; }
@@ -807,7 +814,8 @@ internal sealed class Session
             SizeBytes += bytes;
             KeyCount += part.Keys.Length;
 
-            // A transaction with a script runs like a script. Otherwise one with a write runs like a write.
+            // A transaction with a script runs like a script. A transaction with a write and without a script runs like
+            // a write.
             if (kind == CommandKind.Script)
             {
                 Kind = CommandKind.Script;

@@ -2,7 +2,9 @@ using System.ComponentModel;
 
 namespace Diststore.Server.Settings.Values;
 
-/// <summary>A list in a setting, with commas between its items. The binder also fills it from an array.</summary>
+/// <summary>
+/// A list in a setting, with commas between its items. A settings file may give the list as a JSON array instead.
+/// </summary>
 [TypeConverter(typeof(Converter))]
 public sealed class CommaList : List<string>
 {

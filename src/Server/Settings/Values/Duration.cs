@@ -5,7 +5,9 @@ namespace Diststore.Server.Settings.Values;
 
 #pragma warning disable CA1036 // Only RangeAttribute compares durations.
 
-/// <summary>A time in a setting. It needs a colon, because <see cref="TimeSpan"/> reads <c>5</c> as 5 days.</summary>
+/// <summary>
+/// A time in a setting. The text needs a colon, because <see cref="TimeSpan"/> reads <c>5</c> as 5 days.
+/// </summary>
 /// <param name="Value">The time.</param>
 [TypeConverter(typeof(Converter))]
 public readonly record struct Duration(TimeSpan Value) : IComparable

@@ -3,7 +3,10 @@ using System.Globalization;
 
 namespace Diststore.Server.Settings.Values;
 
-/// <summary>Converts the text of a setting to its type, for the configuration binder and for ranges.</summary>
+/// <summary>
+/// Converts the text of a setting to the setting's type. The configuration binder and <c>RangeAttribute</c> use this
+/// converter.
+/// </summary>
 internal abstract class TextConverter : TypeConverter
 {
     public override bool CanConvertFrom(ITypeDescriptorContext? context, Type sourceType) =>
@@ -12,6 +15,6 @@ internal abstract class TextConverter : TypeConverter
     public override object ConvertFrom(ITypeDescriptorContext? context, CultureInfo? culture, object value) =>
         Parse((string)value);
 
-    /// <exception cref="ConfigurationException">The text is invalid. The message does not quote it.</exception>
+    /// <exception cref="ConfigurationException">The text is invalid. The message does not quote the text.</exception>
     protected abstract object Parse(string text);
 }
