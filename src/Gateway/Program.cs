@@ -25,7 +25,7 @@ try
     (GatewaySettings settings, IConfiguration configuration, string? warning) = command.Read(arguments);
 
     // The option Where only prints the gateway's name and URL, and starts nothing.
-    if (arguments.GetValue(command.Where))
+    if (arguments.GetValue(command.WhereOption))
     {
         Console.WriteLine(settings.NameAndUrl);
         return 0;

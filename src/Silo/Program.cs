@@ -24,7 +24,7 @@ using Meter versionMeter = ProductVersion.CreateMeter();
 try
 {
     StartupOptions options = command.Read(arguments);
-    if (arguments.GetValue(command.Where))
+    if (arguments.GetValue(command.WhereOption))
     {
         // --where only prints the node's name and URL, for scripts.
         Console.WriteLine(options.Nodes[0].NameAndUrl);
@@ -69,8 +69,8 @@ static async Task RunNodesAsync(StartupOptions options, CancellationToken stop)
     using var logs = new NodeLogs(options, console);
     await using Clustering clustering = await Clustering.OpenAsync(
         options.Nodes[0],
-        logs.Process.Loggers,
-        logs.Process.Events.Recorder
+        logs.ProcessLog.Loggers,
+        logs.ProcessLog.Events.Recorder
     );
     await using var nodes = new NodeGroup(options, logs, clustering, console);
 

@@ -30,7 +30,7 @@ internal static class EngineLog
     /// Otherwise overwrites the record with a write batch of the same length that does nothing.
     /// </summary>
     /// <exception cref="IOException">The file cannot be read or written.</exception>
-    public static void SkipDamage(string path)
+    public static void PatchDamagedRecords(string path)
     {
         using FileStream file = File.Open(path, FileMode.Open, FileAccess.ReadWrite);
         byte[] block = new byte[BlockBytes];

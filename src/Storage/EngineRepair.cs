@@ -42,7 +42,7 @@ internal static class EngineRepair
     {
         foreach (string log in Directory.EnumerateFiles(path, "*.log"))
         {
-            EngineLog.SkipDamage(log);
+            EngineLog.PatchDamagedRecords(log);
         }
 
         AddEmptyTableFiles(path);

@@ -227,7 +227,7 @@ internal sealed class GroupCommitter : IDisposable
 
         long startedAt = _time.GetTimestamp();
         _engine.FsyncWal();
-        _instruments.OnLogSynced(_time.GetElapsedTime(startedAt));
+        _instruments.OnWalFsynced(_time.GetElapsedTime(startedAt));
         _directory.RecordFsynced(sequence);
         _fsyncedEngineSequence = sequence;
     }

@@ -109,7 +109,7 @@ internal sealed class StorageInstruments : IDisposable
         _writtenBytes.Add(bytes, _nodeTag);
     }
 
-    public void OnLogSynced(TimeSpan duration)
+    public void OnWalFsynced(TimeSpan duration)
     {
         Interlocked.Increment(ref _fsyncCount);
         _fsyncs.Add(1, _nodeTag);

@@ -124,7 +124,7 @@ internal static class StoreOpening
         MetaRows.WriteIdentity(Put, options.ClusterId, storeId: Guid.NewGuid());
         try
         {
-            db.WriteSynced(batch);
+            db.WriteAndFsync(batch);
         }
         catch (RocksDbException e)
         {

@@ -20,7 +20,7 @@ public sealed class BatchBuilderTests
 
     private readonly Dictionary<string, KeyState> _newest = new(StringComparer.Ordinal);
 
-    private WriteLimits _limits;
+    private StoreUsage _limits;
 
     [Theory]
     [InlineData(null, 5, "5", null)]
@@ -165,7 +165,7 @@ public sealed class BatchBuilderTests
         );
         Assert.Equal([1, 2], failed.Failed!);
 
-        _limits = new WriteLimits(IsFull: true, default, default);
+        _limits = new StoreUsage(IsQuotaReached: true, default, default);
         Refused(WriteOutcome.OverQuota, new Transaction([new Write("text", null), new Write("a", [1])], []));
         Assert.Equal(WriteOutcome.Done, Evaluate(new Transaction([new Write("text", null)], [])).Evaluation.Status);
     }
@@ -273,7 +273,7 @@ public sealed class BatchBuilderTests
         Assert.Equal(["n", token.Key], batch!.Entries.Select(static entry => entry.Key));
 
         // Its condition no longer holds and the quota is reached, but it was done before.
-        _limits = new WriteLimits(IsFull: true, new(IsFull: true, ExpiredThrough: 11), default);
+        _limits = new StoreUsage(IsQuotaReached: true, new(IsFull: true, ExpiredThrough: 11), default);
         (WriteEvaluation again, Batch? nothing) = Evaluate(request);
         Assert.Null(nothing);
         Assert.True(again.IsReplay);
@@ -290,7 +290,7 @@ public sealed class BatchBuilderTests
     {
         Transaction request = Transaction.Of(Add("n", 5), Token(1));
         Evaluate(request);
-        _limits = new WriteLimits(IsFull: false, new(IsFull: false, ExpiredThrough: 12), default);
+        _limits = new StoreUsage(IsQuotaReached: false, new(IsFull: false, ExpiredThrough: 12), default);
 
         Refused(WriteOutcome.Outdated, request);
         Refused(WriteOutcome.Outdated, request.WithPosition(new(Guid.Empty, 11)));
@@ -327,7 +327,7 @@ public sealed class BatchBuilderTests
     [Fact]
     public void At_the_limit_of_records_a_repeat_is_not_refused_for_its_condition()
     {
-        _limits = new WriteLimits(IsFull: false, new(IsFull: true, ExpiredThrough: 0), default);
+        _limits = new StoreUsage(IsQuotaReached: false, new(IsFull: true, ExpiredThrough: 0), default);
         Transaction first = Transaction.Of(new Write("k", [1], Condition: Condition.Exists), Token(1));
 
         Refused(WriteOutcome.Busy, first with { IsRepeat = true });
@@ -345,12 +345,12 @@ public sealed class BatchBuilderTests
     [Fact]
     public void At_the_limit_of_idempotency_records_only_requests_with_a_key_are_refused()
     {
-        _limits = new WriteLimits(IsFull: false, new(IsFull: true, ExpiredThrough: 0), default);
+        _limits = new StoreUsage(IsQuotaReached: false, new(IsFull: true, ExpiredThrough: 0), default);
         Assert.Equal(WriteOutcome.Busy, Evaluate(Transaction.Of(Add("n", 5), Token(1))).Evaluation.Status);
         Assert.Equal(WriteOutcome.Created, Evaluate(Transaction.Of(Add("n", 5))).Evaluation.Status);
         Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(Add("n", 5), ShortToken(2))).Evaluation.Status);
 
-        _limits = new WriteLimits(IsFull: false, default, new(IsFull: true, ExpiredThrough: 0));
+        _limits = new StoreUsage(IsQuotaReached: false, default, new(IsFull: true, ExpiredThrough: 0));
         Assert.Equal(WriteOutcome.Busy, Evaluate(Transaction.Of(Add("n", 5), ShortToken(3))).Evaluation.Status);
         Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(Add("n", 5), Token(1))).Evaluation.Status);
     }
@@ -364,8 +364,8 @@ public sealed class BatchBuilderTests
             .Key;
         Assert.NotEqual(key, InternalKeys.ShortIdempotencyRecord(Token(2).Key));
 
-        _limits = new WriteLimits(
-            IsFull: false,
+        _limits = new StoreUsage(
+            IsQuotaReached: false,
             new(IsFull: false, ExpiredThrough: 99),
             new(IsFull: false, ExpiredThrough: 11)
         );
@@ -373,7 +373,7 @@ public sealed class BatchBuilderTests
         Transaction other = request with { IdempotencyToken = ShortToken(1) with { Fingerprint = new byte[32] } };
         Assert.Equal(WriteOutcome.IdempotencyKeyReused, Evaluate(other).Evaluation.Status);
 
-        _limits = new WriteLimits(IsFull: false, default, new(IsFull: false, ExpiredThrough: 12));
+        _limits = new StoreUsage(IsQuotaReached: false, default, new(IsFull: false, ExpiredThrough: 12));
         Refused(WriteOutcome.Outdated, request);
         Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(Add("n", 5), Token(2))).Evaluation.Status);
     }

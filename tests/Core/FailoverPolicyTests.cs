@@ -804,8 +804,8 @@ public sealed class FailoverPolicyTests
     [Fact]
     public void A_reservation_counts_as_a_master()
     {
-        Assert.True(FailoverPolicy.IsMaster(Keeping, B.StoreId));
-        Assert.False(FailoverPolicy.IsMaster(Keeping, C.StoreId));
+        Assert.True(FailoverPolicy.IsMasterOrReserved(Keeping, B.StoreId));
+        Assert.False(FailoverPolicy.IsMasterOrReserved(Keeping, C.StoreId));
     }
 
     private static FailureDetector Seen(

@@ -58,7 +58,7 @@ public sealed class IntruderTests
 
         using IHost client = await ConnectAsync(
             cluster,
-            ClusterKey.TryParseGateway(ClusterKey.GatewayKey([ProcessCluster.Key], "intruder"), "")
+            ClusterKey.ParseGatewaySetting(ClusterKey.GatewayKey([ProcessCluster.Key], "intruder"), "")
         );
         await AttackAsync(client.Services.GetRequiredService<IClusterClient>(), cluster);
         await cluster[2].Http.PostUntilDoneAsync("key", "2", cluster.Tails);

@@ -62,7 +62,7 @@ internal static class RedisTargets
 
     private static List<RespRequest> Read(IEnumerable<byte[]> pieces)
     {
-        var reader = new RespReader(MaxValueBytes, static _ => true) { IsTrusted = true };
+        var reader = new RespReader(MaxValueBytes, static _ => true) { IsAuthenticated = true };
         var requests = new List<RespRequest>();
         foreach (byte[] piece in pieces)
         {

@@ -45,7 +45,7 @@ public sealed class MasterConnectionTests : IDisposable
         {
             var request = new ConfirmRequest(view, view.Other!);
             MasterReply[] replies = await Task.WhenAll(
-                    Enumerable.Range(0, MasterConnection.MaxCalls).Select(_ => ConfirmAsync(master, request))
+                    Enumerable.Range(0, MasterConnection.MaxPendingCalls).Select(_ => ConfirmAsync(master, request))
                 )
                 .WaitAsync(Deadline);
             Assert.All(replies, static reply => Assert.True(reply.Granted));
@@ -64,7 +64,7 @@ public sealed class MasterConnectionTests : IDisposable
         Task reading = master.ReadRepliesAsync();
         Task<MasterReply>[] calls =
         [
-            .. Enumerable.Range(0, MasterConnection.MaxCalls).Select(_ => ConfirmAsync(master)),
+            .. Enumerable.Range(0, MasterConnection.MaxPendingCalls).Select(_ => ConfirmAsync(master)),
         ];
         await Assert.ThrowsAsync<IOException>(() => ConfirmAsync(master).WaitAsync(Deadline));
         Assert.True(master.IsOpen);

@@ -228,7 +228,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
         public Rights Rights => Rights.Admin;
 
-        public string Prefix => "";
+        public string AllowedKeyPrefix => "";
 
         public bool RequiresToken => false;
 

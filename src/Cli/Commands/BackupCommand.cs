@@ -67,7 +67,7 @@ internal sealed class BackupCommand : ClusterCommand
             throw new UsageException("--keep needs a number from 1 on, and a folder");
         }
 
-        string file = isFolder ? BackupFolder.FileAt(path, TimeProvider.System.GetUtcNow()) : path;
+        string file = isFolder ? BackupFolder.PathForTime(path, TimeProvider.System.GetUtcNow()) : path;
         long bytes;
         Stream? stream = await FileNames.OpenOutputAsync(Terminal, file, cancellationToken);
         if (stream == Terminal.Output)
@@ -130,7 +130,7 @@ internal sealed class BackupCommand : ClusterCommand
 
     private async Task<int> VerifyAsync(string file, OutputKind output, CancellationToken cancellationToken)
     {
-        BackupContent content = await new Daemon(Terminal).VerifyAsync(file, cancellationToken);
+        BackupReport content = await new Daemon(Terminal).VerifyAsync(file, cancellationToken);
         await Terminal.Text.WriteLineAsync(
             output == OutputKind.Json ? content.Json : $"{file} is {content.Description}."
         );

@@ -60,10 +60,10 @@ internal sealed class ForceElectionCommand : ClusterCommand
         }
 
         ClusterState state = await client.Cluster.ForceElectionAsync(node, acceptDataLoss: true, cancellationToken);
-        return await ClusterText.PrintAsync(
+        return await ClusterText.PrintResultAsync(
             Terminal,
             OutputOf(parsed),
-            $"{node} begins a new history with its data: {ClusterText.Masters(state)}.",
+            $"{node} begins a new history with its data: {ClusterText.DescribeMasters(state)}.",
             state
         );
     }

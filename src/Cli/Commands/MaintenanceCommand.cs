@@ -57,7 +57,7 @@ internal sealed class MaintenanceCommand : ClusterCommand
         string sentence = ends
             ? $"The maintenance of {node} has ended. Its role is no longer reserved."
             : $"If {node} stops within {seconds} s, its role is reserved for {seconds} s.";
-        return await ClusterText.PrintAsync(Terminal, OutputOf(parsed), sentence, state);
+        return await ClusterText.PrintResultAsync(Terminal, OutputOf(parsed), sentence, state);
     }
 
     private static TimeSpan ParseDuration(string text)

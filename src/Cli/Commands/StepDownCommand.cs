@@ -36,15 +36,15 @@ internal sealed class StepDownCommand : ClusterCommand
         if (node is null && AddressesOf(parsed).Length > 1)
         {
             // The request could reach any of the addresses, so an arbitrary node would step down.
-            string masters = ClusterText.Masters(await client.Cluster.GetAsync(cancellationToken));
+            string masters = ClusterText.DescribeMasters(await client.Cluster.GetAsync(cancellationToken));
             throw new UsageException($"with several addresses, the name of the master is required: {masters}");
         }
 
         ClusterState state = await client.Cluster.StepDownAsync(node, cancellationToken);
-        return await ClusterText.PrintAsync(
+        return await ClusterText.PrintResultAsync(
             Terminal,
             OutputOf(parsed),
-            $"{node ?? "The node"} has stepped down: {ClusterText.Masters(state)}.",
+            $"{node ?? "The node"} has stepped down: {ClusterText.DescribeMasters(state)}.",
             state
         );
     }

@@ -16,7 +16,7 @@ internal static partial class BackupFolder
     private static readonly TimeSpan AbandonedAfter = TimeSpan.FromDays(1);
 
     /// <summary>Returns the path for a backup that begins at the given time.</summary>
-    public static string FileAt(string folder, DateTimeOffset now) =>
+    public static string PathForTime(string folder, DateTimeOffset now) =>
         Path.Combine(
             Path.GetFullPath(folder),
             string.Create(CultureInfo.InvariantCulture, $"diststore-{now.UtcDateTime:yyyyMMdd'T'HHmmss'Z'}.backup")
@@ -35,7 +35,7 @@ internal static partial class BackupFolder
         string[] backups = [.. Directory.EnumerateFiles(folder).Where(IsBackup)];
 
         // The file names sort by time. So a backup is from the past unless its path sorts after pathForNow.
-        string pathForNow = FileAt(folder, now);
+        string pathForNow = PathForTime(folder, now);
         string[] past = [.. backups.Where(path => string.CompareOrdinal(path, pathForNow) <= 0)];
         string[] surplus =
         [

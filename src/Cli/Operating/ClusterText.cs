@@ -8,7 +8,7 @@ namespace Diststore.Cli.Operating;
 internal static class ClusterText
 {
     /// <summary>Describes the masters, without a final period.</summary>
-    public static string Masters(ClusterState state) =>
+    public static string DescribeMasters(ClusterState state) =>
         state.Masters switch
         {
             null => "there are no masters yet, the first request elects them",
@@ -21,7 +21,7 @@ internal static class ClusterText
     /// Writes the result of a command that has changed the cluster: <paramref name="state"/> if the output is JSON, and
     /// otherwise <paramref name="sentence"/>. Returns the exit code for success.
     /// </summary>
-    public static async Task<int> PrintAsync(Terminal terminal, OutputKind output, string sentence, ClusterState state)
+    public static async Task<int> PrintResultAsync(Terminal terminal, OutputKind output, string sentence, ClusterState state)
     {
         await terminal.Text.WriteLineAsync(output == OutputKind.Json ? Json(state) : sentence);
         return ExitCode.Success;

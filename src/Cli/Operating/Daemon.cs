@@ -10,7 +10,7 @@ namespace Diststore.Cli.Operating;
 /// <summary>The report of <c>diststored --verify</c> about a backup, in two formats.</summary>
 /// <param name="Json">The report as a line of JSON.</param>
 /// <param name="Description">The report as text, without a final period.</param>
-internal sealed record BackupContent(string Json, string Description);
+internal sealed record BackupReport(string Json, string Description);
 
 /// <summary>The parsed JSON output of <c>diststored --verify</c>.</summary>
 internal sealed record VerifiedBackup(string Cluster, long Entries, long Bytes, long Sequence, long Epoch);
@@ -47,7 +47,7 @@ internal sealed class Daemon(Terminal terminal)
 
     /// <summary>Reads and verifies a whole backup.</summary>
     /// <exception cref="CommandFailedException">The backup is damaged.</exception>
-    public async Task<BackupContent> VerifyAsync(string file, CancellationToken cancellationToken)
+    public async Task<BackupReport> VerifyAsync(string file, CancellationToken cancellationToken)
     {
         if (FileNames.IsRegularOrNew(file))
         {
@@ -175,13 +175,13 @@ internal sealed class Daemon(Terminal terminal)
         }
     }
 
-    private static BackupContent ParseBackupReport(string output)
+    private static BackupReport ParseBackupReport(string output)
     {
         string line = output.Trim();
         try
         {
             VerifiedBackup backup = CliJson.Parse<VerifiedBackup>(line);
-            return new BackupContent(
+            return new BackupReport(
                 line,
                 $"a backup of the cluster {backup.Cluster}: {backup.Entries:N0} entries up to "
                     + $"{backup.Epoch}-{backup.Sequence}, {Bytes.Text(backup.Bytes)}"

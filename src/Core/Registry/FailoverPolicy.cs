@@ -106,7 +106,7 @@ internal static class FailoverPolicy
     }
 
     /// <summary>Returns whether a master or the restart reservation of the view has that store id.</summary>
-    public static bool IsMaster(MasterView view, Guid store) =>
+    public static bool IsMasterOrReserved(MasterView view, Guid store) =>
         view.Primary.StoreId == store || view.Other?.StoreId == store || view.Reservation?.StoreId == store;
 
     // The primary has replied. Decides about the secondary, the restart reservation or the learner.
@@ -284,7 +284,7 @@ internal static class FailoverPolicy
     private static ViewChange? RemoveEndedMaintenances(MasterView view, FailureDetector detector)
     {
         Maintenance? current = Maintenance.Where(view.Maintenance, one =>
-            IsMaster(view, one.StoreId) && detector.RemainingTime(one) > TimeSpan.Zero
+            IsMasterOrReserved(view, one.StoreId) && detector.RemainingTime(one) > TimeSpan.Zero
         );
         return current == view.Maintenance
             ? null

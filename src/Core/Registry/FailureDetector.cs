@@ -326,7 +326,7 @@ internal sealed record FailureDetector
 
 /// <summary>The progress of a learner.</summary>
 /// <param name="Learner">The learner.</param>
-/// <param name="PagesTaken">
+/// <param name="PagesFetched">
 /// The number of pages that the learner has fetched from the primary; -1 before the learner's first report.
 /// </param>
 /// <param name="StalledFor">The time since the learner last fetched a page.</param>
@@ -337,7 +337,7 @@ internal sealed record FailureDetector
 /// <param name="UpdatedAt">The time of the latest report.</param>
 internal sealed record LearnerProgress(
     MasterId Learner,
-    long PagesTaken,
+    long PagesFetched,
     TimeSpan StalledFor,
     bool WasFullySynced,
     TimeSpan SyncedFor,
@@ -353,7 +353,7 @@ internal sealed record LearnerProgress(
     );
 
     public static LearnerProgress Start(MasterId learner, TimeSpan now) =>
-        new(learner, PagesTaken: -1, StalledFor: TimeSpan.Zero, WasFullySynced: false, SyncedFor: TimeSpan.Zero, now);
+        new(learner, PagesFetched: -1, StalledFor: TimeSpan.Zero, WasFullySynced: false, SyncedFor: TimeSpan.Zero, now);
 
     public LearnerProgress After(LearnerReport report, TimeSpan now)
     {
@@ -369,7 +369,7 @@ internal sealed record LearnerProgress(
         return new LearnerProgress(
             Learner,
             report.PagesFetched,
-            report.PagesFetched == PagesTaken ? StalledFor + elapsed : TimeSpan.Zero,
+            report.PagesFetched == PagesFetched ? StalledFor + elapsed : TimeSpan.Zero,
             report.WasFullySynced,
             report.WasFullySynced ? SyncedFor + elapsed : TimeSpan.Zero,
             now

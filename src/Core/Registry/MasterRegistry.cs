@@ -599,7 +599,7 @@ public sealed class MasterRegistry : IRegistry
 
         // Keep the maintenances of the other masters. The maintenance of this store is replaced or ended.
         Maintenance? others = Maintenance.Where(view.Maintenance, one =>
-            one.StoreId != store && FailoverPolicy.IsMaster(view, one.StoreId)
+            one.StoreId != store && FailoverPolicy.IsMasterOrReserved(view, one.StoreId)
         );
         MasterView next = view with
         {

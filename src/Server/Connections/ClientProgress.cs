@@ -25,7 +25,7 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
     /// <see cref="MemoryLimiter.MinBytesPerSecond"/>. At <c>Limits:MaxConnections</c>, a new connection can replace the
     /// connection of a stalled client.
     /// </summary>
-    public static readonly TimeSpan ContendedStallTimeout = TimeSpan.FromSeconds(2);
+    public static readonly TimeSpan StallThreshold = TimeSpan.FromSeconds(2);
 
     private const long NotWaiting = long.MaxValue;
 
@@ -42,7 +42,7 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
         get
         {
             long since = Math.Min(Volatile.Read(ref _unreadSince), Volatile.Read(ref _bodyDueSince));
-            bool isStalled = since != NotWaiting && time.GetElapsedTime(since) >= ContendedStallTimeout;
+            bool isStalled = since != NotWaiting && time.GetElapsedTime(since) >= StallThreshold;
             return isStalled ? since : null;
         }
     }
@@ -64,7 +64,7 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
     }
 
     /// <summary>Begins to wait for more of a request's body.</summary>
-    public void WaitForBody()
+    public void BeginWaitingForBody()
     {
         if (_bodyDueSince == NotWaiting)
         {

@@ -50,7 +50,7 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
     }
 
     /// <summary>The open connections.</summary>
-    public TrackedConnection[] Open
+    public TrackedConnection[] OpenConnections
     {
         get
         {
@@ -211,7 +211,7 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
 
     private void AbortAll()
     {
-        foreach (TrackedConnection tracked in Open)
+        foreach (TrackedConnection tracked in OpenConnections)
         {
             tracked.Connection.Abort(new ConnectionAbortedException("the server is stopping"));
         }

@@ -76,7 +76,7 @@ internal sealed class RequestStats : IRequestStats
     /// Attributes the next requests of a connection to the access token with this name, or to no access token if the
     /// name is null.
     /// </summary>
-    public void SetToken(ConnectionStats connection, string? tokenName)
+    public void SetTokenName(ConnectionStats connection, string? tokenName)
     {
         if (!ReferenceEquals(connection.TokenName, tokenName))
         {
@@ -124,7 +124,7 @@ internal sealed class RequestStats : IRequestStats
         if (weight > 0)
         {
             string? readKey = !isWrite && keys.Length == 1 ? keys[0] : null;
-            Record(isWrite, readKey, weight, _time.GetElapsedTime(startedAt));
+            AddSample(isWrite, readKey, weight, _time.GetElapsedTime(startedAt));
         }
     }
 
@@ -132,7 +132,7 @@ internal sealed class RequestStats : IRequestStats
     /// Collects the counts of all connections if the last collection is at least a second old. Call this method after
     /// the requests of a connection have ended.
     /// </summary>
-    public void OnEnded(TrackedConnection connection)
+    public void CollectAllIfDue(TrackedConnection connection)
     {
         long ticksSinceCollection = connection.LastEndedAt - Volatile.Read(ref _collectedAt);
         long ticksPerSecond = _time.TimestampFrequency;
@@ -151,7 +151,7 @@ internal sealed class RequestStats : IRequestStats
         connection.AddReads(keys.Length - 1);
         foreach (string key in keys)
         {
-            int weight = _readSampler.Next();
+            int weight = _readSampler.NextWeight();
             if (weight > 0)
             {
                 lock (_lock)
@@ -166,7 +166,7 @@ internal sealed class RequestStats : IRequestStats
     /// <summary>
     /// Decides whether to sample a request. Returns the number of requests that the sample represents, or 0 to skip it.
     /// </summary>
-    public int NextWeight(bool isWrite) => SamplerOf(isWrite).Next();
+    public int NextWeight(bool isWrite) => SamplerOf(isWrite).NextWeight();
 
     /// <inheritdoc/>
     public ProcessStats Read(bool withKeys)
@@ -197,7 +197,7 @@ internal sealed class RequestStats : IRequestStats
     /// Adds a request to the sample. <paramref name="key"/> is the key that the request has read, or null.
     /// <paramref name="weight"/> is the number of requests that this sample stands for, from <see cref="NextWeight"/>.
     /// </summary>
-    public void Record(bool isWrite, string? key, int weight, TimeSpan latency)
+    public void AddSample(bool isWrite, string? key, int weight, TimeSpan latency)
     {
         lock (_lock)
         {
@@ -262,7 +262,7 @@ internal sealed class RequestStats : IRequestStats
         _writeLatencies.Decay(_requestWindow.OldCountsFactor);
         _hotKeys.Decay(_keyWindow.OldCountsFactor);
         _keyReads *= _keyWindow.OldCountsFactor;
-        foreach (TrackedConnection connection in _connections.Open)
+        foreach (TrackedConnection connection in _connections.OpenConnections)
         {
             Collect(connection.Stats, _requestWindow.NewCountsFactor);
         }

@@ -2,7 +2,7 @@ namespace Diststore.Server.Connections;
 
 /// <summary>
 /// Selects a random sample of about <see cref="MaxPerSecond"/> requests per second. Each request has the same chance,
-/// so that a client that repeats a pattern is sampled correctly. <see cref="Next"/> is thread-safe. Callers of the
+/// so that a client that repeats a pattern is sampled correctly. <see cref="NextWeight"/> is thread-safe. Callers of the
 /// other methods must hold a lock.
 /// </summary>
 internal sealed class SampleRate
@@ -17,7 +17,7 @@ internal sealed class SampleRate
     /// Decides whether a request is sampled. Returns the weight of the sample: the number of requests that the sample
     /// stands for. Returns 0 if the request is not sampled.
     /// </summary>
-    public int Next()
+    public int NextWeight()
     {
         int interval = Volatile.Read(ref _interval);
         bool isSampled = interval == 1 || Random.Shared.Next(interval) == 0;

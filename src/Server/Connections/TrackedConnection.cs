@@ -76,7 +76,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     }
 
     /// <summary>Begins a request. Returns false if the connection is being closed.</summary>
-    public bool TryBegin()
+    public bool TryBeginRequest()
     {
         // Increments the count by compare-and-swap, unless it is Closed. The first guess is 0, which is always right
         // for HTTP/1.1, because HTTP/1.1 runs one request at a time.
@@ -99,7 +99,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     }
 
     /// <summary>Ends a request.</summary>
-    public void End()
+    public void EndRequest()
     {
         Volatile.Write(ref _lastEndedAt, time.GetTimestamp());
         Interlocked.Decrement(ref _runningRequests);

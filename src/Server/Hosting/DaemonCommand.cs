@@ -30,7 +30,7 @@ public abstract class DaemonCommand : Command
         TreatUnmatchedTokensAsErrors = false;
         Options.Add(new HelpOption());
         Options.Add(new VersionOption { Action = new VersionAction(name) });
-        Where = AddFlag("--where", "Print the name and the URL.");
+        WhereOption = AddFlag("--where", "Print the name and the URL.");
         _configOption = AddOption("--config", "FILE", "Read settings from a JSON file.");
         AddShortForm("--name", "NAME", "Node:Name");
         AddShortForm("--address", "ADDRESS", "Node:Address");
@@ -40,7 +40,7 @@ public abstract class DaemonCommand : Command
     }
 
     /// <summary>The option that prints <see cref="CommonSettings.NameAndUrl"/>, for scripts.</summary>
-    public Option<bool> Where { get; }
+    public Option<bool> WhereOption { get; }
 
     /// <summary>Parses the arguments. An argument that begins with @ is a value, not a response file.</summary>
     public ParseResult ParseArguments(string[] arguments) =>

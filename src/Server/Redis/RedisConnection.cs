@@ -85,7 +85,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public Rights Rights { get; private set; }
 
-    public string Prefix => _principal?.Prefix ?? "";
+    public string AllowedKeyPrefix => _principal?.Prefix ?? "";
 
     public bool RequiresToken => !_services.Tokens.AllowsEveryRequest;
 
@@ -256,8 +256,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         Rights = _services.Tokens.AllowsEveryRequest ? Rights.Admin : RightsOf(principal);
         bool isAuthenticated = Rights != Rights.None;
         _tracked.IsAuthenticated = isAuthenticated;
-        _reader.IsTrusted = isAuthenticated;
-        _services.Stats.SetToken(_tracked.Stats, principal?.Name);
+        _reader.IsAuthenticated = isAuthenticated;
+        _services.Stats.SetTokenName(_tracked.Stats, principal?.Name);
         _onRevoked.Unregister();
         _onRevoked = principal is null ? default : AbortWhenCancelled(principal.Revoked);
     }
@@ -336,7 +336,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
         // Until the client has authenticated, each command runs before the next one is read, because the earlier
         // command may be AUTH.
-        if (!_reader.IsTrusted || _session.WaitingBytes >= maxWaitingBytes)
+        if (!_reader.IsAuthenticated || _session.WaitingBytes >= maxWaitingBytes)
         {
             return false;
         }
@@ -349,7 +349,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     // Executes all waiting commands. For ConnectionLimit, all these commands together count as one request.
     private async ValueTask ExecuteAsync()
     {
-        if (!_keepsRequestOpen && !_tracked.TryBegin())
+        if (!_keepsRequestOpen && !_tracked.TryBeginRequest())
         {
             throw new ConnectionAbortedException("this idle connection is replaced by a new one");
         }
@@ -380,11 +380,11 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             if (!_keepsRequestOpen)
             {
                 StopCountingAsSubscriber();
-                _tracked.End();
+                _tracked.EndRequest();
             }
         }
 
-        _services.Stats.OnEnded(_tracked);
+        _services.Stats.CollectAllIfDue(_tracked);
     }
 
     // If the client has gone or the host is stopping, the waiting commands may still run for Backend.MaxWait, and the
@@ -455,7 +455,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private bool TryPostponeReplies()
     {
         int replyBytes = _session.Replies.Length;
-        if (_sending.IsCompleted || !_reader.IsTrusted || replyBytes >= Pipeline.MaxBytes)
+        if (_sending.IsCompleted || !_reader.IsAuthenticated || replyBytes >= Pipeline.MaxBytes)
         {
             return false;
         }
@@ -484,7 +484,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     // it reads would deadlock with the server.
     private async ValueTask WaitUntilSentAsync()
     {
-        while (!_sending.IsCompleted && _reader.IsTrusted && !_hasInputEnded)
+        while (!_sending.IsCompleted && _reader.IsAuthenticated && !_hasInputEnded)
         {
             if (_session.IsClosing || await IsStalledAsync(StallTime))
             {

@@ -16,7 +16,7 @@ internal sealed class NodeLogs(StartupOptions options, ConsoleLog console) : IDi
     /// <summary>
     /// The log for the parts that belong to the whole process, such as the voter. They use the first node's log.
     /// </summary>
-    public NodeLog Process => _logs[0];
+    public NodeLog ProcessLog => _logs[0];
 
     /// <summary>The log of the node at this index of <see cref="StartupOptions.Nodes"/>.</summary>
     public NodeLog this[int nodeIndex] => _logs[nodeIndex];

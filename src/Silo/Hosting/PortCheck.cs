@@ -47,7 +47,7 @@ internal static class PortCheck
     {
         try
         {
-            DatagramSockets.OpenGroup(group, settings.Address).Dispose();
+            DatagramSockets.OpenGroupSocket(group, settings.Address).Dispose();
         }
         catch (SocketException exception)
         {

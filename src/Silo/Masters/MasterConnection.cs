@@ -43,7 +43,7 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     /// The maximum number of unanswered calls. The caller fails further calls without sending them. If the callee
     /// receives more calls anyway, it closes the connection.
     /// </summary>
-    public const int MaxCalls = 64;
+    public const int MaxPendingCalls = 64;
 
     // The limit of the bytes that wait in _queued while the socket is still sending earlier ones. More bytes mean that
     // the other end has stopped reading, so Send aborts the connection.
@@ -82,14 +82,14 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
 
     /// <summary>Calls the other end. Node scheduler only.</summary>
     /// <exception cref="IOException">
-    /// Either the connection has ended and the outcome is unknown, or <see cref="MaxCalls"/> calls are pending.
+    /// Either the connection has ended and the outcome is unknown, or <see cref="MaxPendingCalls"/> calls are pending.
     /// </exception>
     public Task<TReply> CallAsync<TRequest, TReply>(MasterCall kind, TRequest request)
     {
-        if (Volatile.Read(ref _pendingCallCount) >= MaxCalls)
+        if (Volatile.Read(ref _pendingCallCount) >= MaxPendingCalls)
         {
             return Task.FromException<TReply>(
-                new IOException($"{MaxCalls} calls on the connection between the masters wait for replies")
+                new IOException($"{MaxPendingCalls} calls on the connection between the masters wait for replies")
             );
         }
 
@@ -144,7 +144,7 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
 
         void HandleCall(Message call)
         {
-            if (Interlocked.Increment(ref unansweredCalls) > MaxCalls)
+            if (Interlocked.Increment(ref unansweredCalls) > MaxPendingCalls)
             {
                 throw new InvalidDataException("too many calls");
             }

@@ -47,12 +47,12 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
             );
             _ownSocket.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastTimeToLive, MulticastHops);
             _ownSocket.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastLoopback, true);
-            _groupSocket = OpenGroup(settings.Group, settings.Endpoint.Address);
+            _groupSocket = OpenGroupSocket(settings.Group, settings.Endpoint.Address);
         }
     }
 
     /// <summary>Opens a socket that receives the group's datagrams on the interface of an IPv4 address.</summary>
-    public static Socket OpenGroup(IPEndPoint group, IPAddress interfaceAddress)
+    public static Socket OpenGroupSocket(IPEndPoint group, IPAddress interfaceAddress)
     {
         var socket = new Socket(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
         try

@@ -100,7 +100,7 @@ internal sealed unsafe class RocksDb : IDisposable
     public Snapshot Snapshot() => new(Handle);
 
     /// <summary>Writes a batch and fsyncs the write-ahead log.</summary>
-    public void WriteSynced(WriteBatch batch)
+    public void WriteAndFsync(WriteBatch batch)
     {
         nint options = Native.rocksdb_writeoptions_create();
         Native.rocksdb_writeoptions_set_sync(options, 1);

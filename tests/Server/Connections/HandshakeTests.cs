@@ -14,7 +14,7 @@ public sealed class HandshakeTests
     private const string OtherKey = "the key of others";
 
     private static readonly PeerIdentity Node = ClusterKey.IdentityOf(Key, PeerRole.Node, "a");
-    private static readonly PeerIdentity Gateway = ClusterKey.TryParseGateway(
+    private static readonly PeerIdentity Gateway = ClusterKey.ParseGatewaySetting(
         ClusterKey.GatewayKey([Key], "web"),
         "ignored"
     )!;
@@ -58,7 +58,7 @@ public sealed class HandshakeTests
                     Context
                 )
             );
-            PeerIdentity gateway = ClusterKey.TryParseGateway(ClusterKey.GatewayKey(before, "web"), "")!;
+            PeerIdentity gateway = ClusterKey.ParseGatewaySetting(ClusterKey.GatewayKey(before, "web"), "")!;
             Assert.Equal("web", await ConnectAsync(ClusterPort.Gateway, gateway, after, Context));
         }
     }
@@ -188,7 +188,7 @@ public sealed class HandshakeTests
     [InlineData("gateway:web:?", null)]
     [InlineData("short", null)]
     public void A_gateway_takes_its_own_key_or_the_cluster_key(string value, string? name) =>
-        Assert.Equal(name, ClusterKey.TryParseGateway(value, "me")?.Name);
+        Assert.Equal(name, ClusterKey.ParseGatewaySetting(value, "me")?.Name);
 
     // Returns the name that the server saw. If both ends fail, throws the server's exception.
     private static async Task<string> ConnectAsync(

@@ -39,10 +39,10 @@ public sealed class ConnectionLimitTests
         {
             TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
             tracked.IsAuthenticated = true;
-            Assert.True(tracked.TryBegin());
+            Assert.True(tracked.TryBeginRequest());
             return tracked.Progress.WaitForReaderAsync(new ValueTask<FlushResult>(unread.Flush.Task)).AsTask();
         });
-        _time.AdvanceSeconds((int)ClientProgress.ContendedStallTimeout.TotalSeconds - 1);
+        _time.AdvanceSeconds((int)ClientProgress.StallThreshold.TotalSeconds - 1);
         Assert.False(await TryEnterAsync(limit));
         _time.AdvanceSeconds(1);
         Assert.True(await TryEnterAsync(limit));
@@ -61,11 +61,11 @@ public sealed class ConnectionLimitTests
         {
             tracked = connection.Features.Get<TrackedConnection>()!;
             tracked.IsAuthenticated = true;
-            Assert.True(tracked.TryBegin());
+            Assert.True(tracked.TryBeginRequest());
             return slow.Flush.Task;
         });
-        int timeout = (int)ClientProgress.ContendedStallTimeout.TotalSeconds;
-        tracked.Progress.WaitForBody();
+        int timeout = (int)ClientProgress.StallThreshold.TotalSeconds;
+        tracked.Progress.BeginWaitingForBody();
         _time.AdvanceSeconds(timeout - 1);
 
         // Early bytes count only up to now.
@@ -101,12 +101,12 @@ public sealed class ConnectionLimitTests
         TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
         (tracked.IsAuthenticated, tracked.Http2) = (true, new Http2Requests(new HttpScheduler(), _time));
         ClientProgress[] clients = [await BeginAsync(), await BeginAsync()];
-        clients[0].WaitForBody();
-        _time.AdvanceSeconds((int)ClientProgress.ContendedStallTimeout.TotalSeconds);
+        clients[0].BeginWaitingForBody();
+        _time.AdvanceSeconds((int)ClientProgress.StallThreshold.TotalSeconds);
         Assert.False(await TryEnterAsync(limit));
-        clients[1].WaitForBody();
+        clients[1].BeginWaitingForBody();
         Assert.False(await TryEnterAsync(limit));
-        _time.AdvanceSeconds((int)ClientProgress.ContendedStallTimeout.TotalSeconds);
+        _time.AdvanceSeconds((int)ClientProgress.StallThreshold.TotalSeconds);
         Assert.True(await TryEnterAsync(limit));
         connection.Flush.SetResult(default);
         await served.WaitAsync(Deadline);
@@ -117,7 +117,7 @@ public sealed class ConnectionLimitTests
             var begun = new TaskCompletionSource<ClientProgress>(TaskCreationOptions.RunContinuationsAsynchronously);
             _ = tracked.Http2.ServeAsync(new DefaultHttpContext(), context =>
             {
-                Assert.True(tracked.TryBegin());
+                Assert.True(tracked.TryBeginRequest());
                 begun.SetResult(context.Features.Get<ClientProgress>()!);
                 return connection.Flush.Task;
             });
@@ -133,12 +133,12 @@ public sealed class ConnectionLimitTests
         Task served = limit.ServeAsync(connection, _ => connection.Flush.Task);
         TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
         tracked.IsAuthenticated = true;
-        Assert.True(tracked.TryBegin() && tracked.TryBegin());
-        tracked.End();
+        Assert.True(tracked.TryBeginRequest() && tracked.TryBeginRequest());
+        tracked.EndRequest();
         Assert.False(await TryEnterAsync(limit));
-        tracked.End();
+        tracked.EndRequest();
         Assert.True(await TryEnterAsync(limit));
-        Assert.False(tracked.TryBegin());
+        Assert.False(tracked.TryBeginRequest());
         connection.Flush.SetResult(default);
         await served.WaitAsync(Deadline);
     }
@@ -159,7 +159,7 @@ public sealed class ConnectionLimitTests
                 {
                     TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
                     tracked.IsAuthenticated = one != unknown;
-                    Assert.True(one == idle || tracked.TryBegin());
+                    Assert.True(one == idle || tracked.TryBeginRequest());
                     return one.Flush.Task;
                 });
             }),

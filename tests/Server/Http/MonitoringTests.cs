@@ -37,7 +37,7 @@ public sealed class MonitoringTests
         double odd = 0;
         for (int i = 0; i < Requests; i++)
         {
-            int weight = rate.Next();
+            int weight = rate.NextWeight();
             all += weight;
             odd += i % 2 == 0 ? 0 : weight;
         }
@@ -52,13 +52,13 @@ public sealed class MonitoringTests
     {
         var rate = new SampleRate();
         rate.Adapt(SampleRate.MaxPerSecond);
-        Assert.All(Enumerable.Range(0, 100), _ => Assert.Equal(1, rate.Next()));
+        Assert.All(Enumerable.Range(0, 100), _ => Assert.Equal(1, rate.NextWeight()));
         for (int i = 0; i < 3 * SampleRate.MaxPerSecond; i++)
         {
             rate.OnSample();
         }
 
-        Assert.All(Enumerable.Range(0, 100), _ => Assert.Contains(rate.Next(), new[] { 0, 8 }));
+        Assert.All(Enumerable.Range(0, 100), _ => Assert.Contains(rate.NextWeight(), new[] { 0, 8 }));
     }
 
     [Theory]

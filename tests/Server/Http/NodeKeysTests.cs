@@ -228,7 +228,7 @@ public sealed class NodeKeysTests : IAsyncLifetime
         {
             await Task.Run(() => time.AdvanceSeconds(1));
             await Task.Delay(20); // polls: there is no event to wait for
-            return (stalledSince = connections.Open.Single().Progress.StalledSince) is not null;
+            return (stalledSince = connections.OpenConnections.Single().Progress.StalledSince) is not null;
         });
         Assert.Equal(3 << 20, memory.ReservedBytes);
 
@@ -237,7 +237,7 @@ public sealed class NodeKeysTests : IAsyncLifetime
         Assert.True(others.TryAcquire(half));
         await Eventually.TrueAsync(async () =>
         {
-            stalledSince = connections.Open.SingleOrDefault()?.Progress.StalledSince ?? stalledSince;
+            stalledSince = connections.OpenConnections.SingleOrDefault()?.Progress.StalledSince ?? stalledSince;
             await Task.Run(() => time.AdvanceSeconds(1));
             return await IsTakenAsync(memory, half) && connections.Count == 0;
         });

@@ -72,7 +72,7 @@ public sealed class ConnectionLimitTests
         using Wire client = await server.ConnectAsync();
         await client.AskAsync("SUBSCRIBE a");
 
-        TrackedConnection open = Assert.Single(server.Services.GetRequiredService<ConnectionLimit>().Open);
+        TrackedConnection open = Assert.Single(server.Services.GetRequiredService<ConnectionLimit>().OpenConnections);
         Socket socket = open.Connection.Features.Get<IConnectionSocketFeature>()!.Socket;
         Assert.NotEqual(0, socket.GetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive));
         Assert.Equal(60, socket.GetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime));

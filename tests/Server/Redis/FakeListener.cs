@@ -24,7 +24,7 @@ internal sealed class FakeListener : IClient
 
     public Rights Rights => Rights.Read;
 
-    public string Prefix => "";
+    public string AllowedKeyPrefix => "";
 
     public bool RequiresToken => false;
 

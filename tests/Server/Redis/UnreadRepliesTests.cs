@@ -176,7 +176,7 @@ public sealed class UnreadRepliesTests
     {
         Wire client = await server.ConnectAsync();
         await client.AskAsync("PING");
-        foreach (TrackedConnection open in server.Services.GetRequiredService<ConnectionLimit>().Open)
+        foreach (TrackedConnection open in server.Services.GetRequiredService<ConnectionLimit>().OpenConnections)
         {
             Socket socket = open.Connection.Features.Get<IConnectionSocketFeature>()!.Socket;
             socket.SendBufferSize = 64 * 1024;

@@ -104,7 +104,7 @@ internal static class IdempotencyRecord
         }
 
         var replay = new WriteEvaluation(status, version, Results: results, IsReplay: true);
-        if (replay.IsAcknowledged)
+        if (replay.IsSuccess)
         {
             return replay;
         }

@@ -22,7 +22,7 @@ internal sealed class BatchBuilder(
     LogPosition logEnd,
     long epoch,
     DateTimeOffset now,
-    WriteLimits usage,
+    StoreUsage usage,
     ICommandEvaluator? evaluator = null
 )
 {
@@ -38,7 +38,7 @@ internal sealed class BatchBuilder(
     /// may be added. <see cref="BatchPlanner"/> cannot foresee this, because it does not know the size of their
     /// results.
     /// </summary>
-    public bool IsFull => _commandBytes >= Command.MaxBytes;
+    public bool HasReachedCommandLimit => _commandBytes >= Command.MaxBytes;
 
     /// <summary>The id of the history to which the batch belongs.</summary>
     public Guid History { get; init; }
@@ -262,7 +262,7 @@ internal sealed class BatchBuilder(
             return new WriteEvaluation(WriteOutcome.TooLarge, Detail: detail);
         }
 
-        if (usage.IsFull && countsAgainstQuota)
+        if (usage.IsQuotaReached && countsAgainstQuota)
         {
             return new WriteEvaluation(WriteOutcome.OverQuota, Detail: RefusalText.QuotaReached);
         }
@@ -403,22 +403,22 @@ internal sealed class BatchBuilder(
 }
 
 /// <summary>Says which limits of the store are reached, and how far idempotency records have expired.</summary>
-/// <param name="IsFull">The stored data has reached its quota.</param>
+/// <param name="IsQuotaReached">The stored data has reached its quota.</param>
 /// <param name="Idempotency">The state of the normal idempotency records.</param>
 /// <param name="ShortIdempotency">The state of the short-lived idempotency records.</param>
 /// <param name="IsRedisQuotaReached">
 /// The stored data has reached 90 % of its quota. Redis commands that add data are refused then, because the last 10 %
 /// are reserved for HTTP writes.
 /// </param>
-internal readonly record struct WriteLimits(
-    bool IsFull,
-    IdempotencyLimits Idempotency,
-    IdempotencyLimits ShortIdempotency,
+internal readonly record struct StoreUsage(
+    bool IsQuotaReached,
+    IdempotencyUsage Idempotency,
+    IdempotencyUsage ShortIdempotency,
     bool IsRedisQuotaReached = false
 )
 {
     /// <summary>Returns the state of the normal or the short-lived records, whichever the request uses.</summary>
-    public IdempotencyLimits Of(IdempotencyToken token) => token.IsShortLived ? ShortIdempotency : Idempotency;
+    public IdempotencyUsage Of(IdempotencyToken token) => token.IsShortLived ? ShortIdempotency : Idempotency;
 }
 
 /// <summary>The state of one kind of idempotency records: the normal or the short-lived ones.</summary>
@@ -427,4 +427,4 @@ internal readonly record struct WriteLimits(
 /// <param name="IsHalfFull">
 /// The records have reached half of their limit. The records of runs then omit the replies.
 /// </param>
-internal readonly record struct IdempotencyLimits(bool IsFull, long ExpiredThrough, bool IsHalfFull = false);
+internal readonly record struct IdempotencyUsage(bool IsFull, long ExpiredThrough, bool IsHalfFull = false);

@@ -97,7 +97,7 @@ internal sealed class WaitingWrite(
         Answer(
             new WriteReply(
                 evaluation.Status,
-                evaluation.IsAcknowledged ? evaluation.Version : default,
+                evaluation.IsSuccess ? evaluation.Version : default,
                 view,
                 evaluation.Detail,
                 evaluation.Results,
@@ -173,6 +173,6 @@ internal sealed record WriteEvaluation(
 )
 {
     /// <summary>True if the write was carried out; false if it was refused or found no key.</summary>
-    public bool IsAcknowledged =>
+    public bool IsSuccess =>
         Status is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
 }

@@ -37,9 +37,9 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     {
         get
         {
-            WriteLimits usage = Usage;
+            StoreUsage usage = Usage;
             PrimaryProblems problems = PrimaryProblems.None;
-            if (usage.IsFull)
+            if (usage.IsQuotaReached)
             {
                 problems |= PrimaryProblems.QuotaReached;
             }
@@ -64,18 +64,18 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     }
 
     // Says which limits of the store are reached now, and how far idempotency records have expired.
-    private WriteLimits Usage
+    private StoreUsage Usage
     {
         get
         {
             StoreState state = context.Store.State;
             long quota = context.Settings.DataMaxBytes > 0 ? context.Settings.DataMaxBytes : long.MaxValue;
             long maxShortBytes = context.Settings.ShortIdempotencyMaxBytes;
-            var idempotency = new IdempotencyLimits(
+            var idempotency = new IdempotencyUsage(
                 IsFull: state.Idempotency.Count >= MaxIdempotencyRecords,
                 state.Idempotency.ExpiredThrough
             );
-            var shortIdempotency = new IdempotencyLimits(
+            var shortIdempotency = new IdempotencyUsage(
                 IsFull: state.ShortIdempotencySize >= maxShortBytes,
                 state.ShortIdempotency.ExpiredThrough,
                 IsHalfFull: state.ShortIdempotencySize >= maxShortBytes / 2
@@ -83,8 +83,8 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
 
             // Redis commands that add data are refused at 90 % of the quota. The last 10 % are reserved for HTTP
             // writes.
-            return new WriteLimits(
-                IsFull: state.LiveBytes >= quota,
+            return new StoreUsage(
+                IsQuotaReached: state.LiveBytes >= quota,
                 idempotency,
                 shortIdempotency,
                 IsRedisQuotaReached: state.LiveBytes >= quota - (quota / 10)
@@ -256,7 +256,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         };
         long evaluationBeganAt = context.Time.GetTimestamp();
         int evaluatedCount = 0;
-        while (evaluatedCount < fittingCount && !builder.IsFull)
+        while (evaluatedCount < fittingCount && !builder.HasReachedCommandLimit)
         {
             writes[evaluatedCount].Evaluation = builder.Evaluate(writes[evaluatedCount]);
             evaluatedCount++;

@@ -60,7 +60,7 @@ public static class ClusterKey
     /// </summary>
     /// <param name="value">The setting.</param>
     /// <param name="name">The gateway's name. It is needed only to derive the gateway's key from a cluster key.</param>
-    public static PeerIdentity? TryParseGateway(string value, string name)
+    public static PeerIdentity? ParseGatewaySetting(string value, string name)
     {
         ArgumentNullException.ThrowIfNull(value);
         if (TryParse(value, out IReadOnlyList<string> keys))

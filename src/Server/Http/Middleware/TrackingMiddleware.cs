@@ -37,7 +37,7 @@ internal sealed class TrackingMiddleware(
 
     private async Task ServeAsync(HttpContext context, TrackedConnection connection)
     {
-        if (!connection.TryBegin())
+        if (!connection.TryBeginRequest())
         {
             // The connection was idle and is being closed to make room for another one.
             context.Abort();
@@ -52,7 +52,7 @@ internal sealed class TrackingMiddleware(
         }
         finally
         {
-            connection.End();
+            connection.EndRequest();
             TimeSpan duration = time.GetElapsedTime(startedAt, connection.LastEndedAt);
             instruments.OnEnded(context, route, duration);
             AddToStats(connection, context, route.GetRequestKind(), duration);
@@ -67,8 +67,8 @@ internal sealed class TrackingMiddleware(
             return;
         }
 
-        stats.SetToken(connection.Stats, TokenPrincipal.NameOf(context));
-        stats.OnEnded(connection);
+        stats.SetTokenName(connection.Stats, TokenPrincipal.NameOf(context));
+        stats.CollectAllIfDue(connection);
         bool isWrite = kind == RequestKind.Write;
         bool isSuccess = status < StatusCodes.Status400BadRequest;
         if (isWrite)
@@ -96,7 +96,7 @@ internal sealed class TrackingMiddleware(
         {
             bool isAnswered = isSuccess || status == StatusCodes.Status404NotFound;
             string? readKey = !isWrite && isAnswered ? RequestAccess.KeyInPath(context) : null;
-            stats.Record(isWrite, readKey, weight, duration);
+            stats.AddSample(isWrite, readKey, weight, duration);
         }
     }
 }

@@ -96,7 +96,7 @@ internal static class RequestBody
             {
                 if (!reader.TryRead(out ReadResult read))
                 {
-                    client?.WaitForBody();
+                    client?.BeginWaitingForBody();
                     if (buffer.Length == 0)
                     {
                         // A client that has sent no byte of its body holds no memory, so the memory limiter's minimum

@@ -62,7 +62,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
     private string? _skippedName;
 
     /// <summary>True if the client has authenticated, or needs no access token.</summary>
-    public bool IsTrusted { get; set; }
+    public bool IsAuthenticated { get; set; }
 
     /// <summary>The memory of the incomplete command, in bytes.</summary>
     public int HeldBytes { get; private set; }
@@ -172,7 +172,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         _argumentLength = (int)length;
         _argumentBytesToCome = length + LineEndBytes;
         long commandBytes = HeldBytes + Command.ArgumentOverheadBytes + length;
-        if (!IsTrusted && commandBytes > MaxLineBytes)
+        if (!IsAuthenticated && commandBytes > MaxLineBytes)
         {
             return ProtocolError("unauthenticated bulk length");
         }

@@ -287,7 +287,7 @@ internal sealed partial class KeyTracker(Backend backend)
                 // share one push.
                 IEnumerable<IGrouping<string, Tracking>> byTokenPrefix = _trackedPrefixes
                     .Of(prefix)
-                    .GroupBy(static client => client.Mailbox.Client.Prefix);
+                    .GroupBy(static client => client.Mailbox.Client.AllowedKeyPrefix);
                 foreach (IGrouping<string, Tracking> clients in byTokenPrefix)
                 {
                     string[] keys = SelectKeys(changed, prefix, tokenPrefix: clients.Key);

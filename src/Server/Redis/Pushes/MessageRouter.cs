@@ -73,7 +73,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     /// Returns the number of subscribers of each channel, or the error. Only one call runs at a time, so that clients
     /// without the right to write cannot overload the primary.
     /// </summary>
-    public async Task<PublishOutcome> CountAsync(byte[][] channels)
+    public async Task<PublishOutcome> CountSubscribersAsync(byte[][] channels)
     {
         long began = backend.Time.GetTimestamp();
         if (!await _countingLock.WaitAsync(Backend.MaxWait / 2))
@@ -193,7 +193,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     }
 
     /// <summary>Returns the channels or the patterns that have a subscriber in this process.</summary>
-    public string[] Names(bool arePatterns)
+    public string[] SubscribedNames(bool arePatterns)
     {
         lock (_lock)
         {

@@ -44,9 +44,9 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     public static string? CheckChannel(IClient client, byte[] name, bool isPattern)
     {
         ReadOnlySpan<byte> literalStart = isPattern ? Glob.PrefixOf(name) : name;
-        if (!literalStart.StartsWith(Encoding.UTF8.GetBytes(client.Prefix)))
+        if (!literalStart.StartsWith(Encoding.UTF8.GetBytes(client.AllowedKeyPrefix)))
         {
-            return $"NOPERM this token is only for channels that begin with '{client.Prefix}'";
+            return $"NOPERM this token is only for channels that begin with '{client.AllowedKeyPrefix}'";
         }
 
         if (isPattern)
@@ -83,7 +83,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
                 byte[] pattern = arguments.Length == 3 ? arguments[2] : "*"u8.ToArray();
                 return await ListChannelsAsync(pattern);
             case ("pubsub", "NUMPAT") when arguments.Length == 2:
-                replies.Integer(backend.Messages.Names(arePatterns: true).Length);
+                replies.Integer(backend.Messages.SubscribedNames(arePatterns: true).Length);
                 return null;
             case ("client", "TRACKING") when arguments.Length > 2:
                 return await SetTrackingAsync(arguments);
@@ -186,7 +186,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
             return error;
         }
 
-        PublishOutcome outcome = await backend.Messages.CountAsync(channels);
+        PublishOutcome outcome = await backend.Messages.CountSubscribersAsync(channels);
         if (outcome.Receivers is null)
         {
             return outcome.Error;
@@ -211,7 +211,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
 
         var matching = new List<byte[]>();
         // Matching can be slow, so other connections run between the chunks.
-        foreach (string[] chunk in backend.Messages.Names(arePatterns: false).Chunk(Pipeline.MaxCommandsAtOnce))
+        foreach (string[] chunk in backend.Messages.SubscribedNames(arePatterns: false).Chunk(Pipeline.MaxCommandsAtOnce))
         {
             await mailbox.Client.YieldAsync();
             foreach (byte[] channel in chunk.Select(Encoding.Latin1.GetBytes))
@@ -364,7 +364,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     private bool CanRedirectTo(long sessionId)
     {
         Mailbox? target = backend.Messages.FindSubscriber(KeyTracker.Channel, int.CreateSaturating(sessionId));
-        return target is not null && target.Client.Prefix == mailbox.Client.Prefix;
+        return target is not null && target.Client.AllowedKeyPrefix == mailbox.Client.AllowedKeyPrefix;
     }
 
     private void StopTracking()

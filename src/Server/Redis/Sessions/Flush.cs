@@ -81,7 +81,7 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
 
     private string? FindRefusal(string name, byte[][] arguments)
     {
-        if (name == "script" && client.Prefix != "")
+        if (name == "script" && client.AllowedKeyPrefix != "")
         {
             return "NOPERM all clients share the scripts, so SCRIPT FLUSH needs a token without a prefix";
         }
@@ -154,7 +154,7 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
     // add keys faster than the flush deletes them.
     private async Task<string?> DeleteByPrefixAsync(string prefix, Func<string, bool> includes)
     {
-        if (KeyScans.Narrow(prefix, client.Prefix) is not { } allowedPrefix)
+        if (KeyScans.IntersectPrefixes(prefix, client.AllowedKeyPrefix) is not { } allowedPrefix)
         {
             return null; // the client may use no key with this prefix, so there is nothing to delete
         }

@@ -27,7 +27,7 @@ internal interface IClient
     /// The prefix that the client's access token requires of each key; empty if all keys are allowed. The prefix is
     /// compared with the stored key, which <see cref="Databases.ToStored"/> builds from the key that the client sends.
     /// </summary>
-    string Prefix { get; }
+    string AllowedKeyPrefix { get; }
 
     /// <summary>True if clients need an access token.</summary>
     bool RequiresToken { get; }

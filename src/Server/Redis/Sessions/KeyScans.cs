@@ -16,7 +16,7 @@ namespace Diststore.Server.Redis.Sessions;
 internal sealed class KeyScans(Backend backend, IClient client, int database, RespWriter reply)
 {
     private readonly long _began = backend.Time.GetTimestamp();
-    private readonly string _allowedPrefix = client.Prefix;
+    private readonly string _allowedPrefix = client.AllowedKeyPrefix;
 
     /// <summary>Executes the command. Writes its reply, or returns the error.</summary>
     public Task<string?> ExecuteAsync(string name, byte[][] arguments) =>
@@ -31,7 +31,7 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
     /// Returns the longer of two prefixes if it begins with the shorter one. A key then has both prefixes exactly if it
     /// has the returned one. Returns null if no key can have both.
     /// </summary>
-    public static string? Narrow(string prefix, string other)
+    public static string? IntersectPrefixes(string prefix, string other)
     {
         if (prefix.StartsWith(other, StringComparison.Ordinal))
         {
@@ -238,5 +238,5 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return prefixes.Select(NarrowToAllowedKeys).OfType<string>();
     }
 
-    private string? NarrowToAllowedKeys(string prefix) => Narrow(prefix, _allowedPrefix);
+    private string? NarrowToAllowedKeys(string prefix) => IntersectPrefixes(prefix, _allowedPrefix);
 }

@@ -30,7 +30,7 @@ internal readonly record struct Step(
     public Func<Task<string?>>? Work { get; init; }
 
     /// <summary>The stored keys or prefixes that <see cref="Work"/> changes, for the audit log.</summary>
-    public string[] Keys { get; init; } = [];
+    public string[] AuditedKeys { get; init; } = [];
 
     /// <summary>
     /// True for commands such as SUBSCRIBE, which client libraries send when they connect and never retry. Such a
@@ -193,7 +193,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             OnSetupFailed(error);
         }
 
-        client.OnCommand(step.Info!, step.Keys, reply, isForwarded: true);
+        client.OnCommand(step.Info!, step.AuditedKeys, reply, isForwarded: true);
         await client.YieldAsync();
     }
 

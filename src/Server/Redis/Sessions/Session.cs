@@ -393,10 +393,10 @@ internal sealed class Session
                     + "with the prefix of its database and with escaped bytes";
             }
 
-            if (!key.StartsWith(_client.Prefix, StringComparison.Ordinal))
+            if (!key.StartsWith(_client.AllowedKeyPrefix, StringComparison.Ordinal))
             {
                 keys = [key];
-                return $"NOPERM this token is only for keys that begin with '{_client.Prefix}', "
+                return $"NOPERM this token is only for keys that begin with '{_client.AllowedKeyPrefix}', "
                     + $"and this key is stored as '{key}'";
             }
 
@@ -547,7 +547,7 @@ internal sealed class Session
         bool flushesPrefix = info.Name == "flushdb" && database > 0; // database 0 has no prefix for the audit log
         var step = new Step(info, Command: null, Reply: null, request.SizeBytes, info.Kind)
         {
-            Keys = flushesPrefix ? [Databases.PrefixOf(database)] : [],
+            AuditedKeys = flushesPrefix ? [Databases.PrefixOf(database)] : [],
             Work = () => ExecuteStandaloneAsync(info.Name, arguments, database),
         };
         _pipeline.Add(step);
