@@ -135,16 +135,8 @@ internal sealed partial class CallRunner : IDisposable
                 }
 
                 operation.Retried(failure);
-                long elapsedMs = (long)clock.Elapsed.TotalMilliseconds;
-                long delayMs = (long)delay.TotalMilliseconds;
-                LogRetry(call.Operation, delayMs, state.Attempts, _endpoints[addressIndex], elapsedMs, failure.Text);
-                _options.OnRetry?.Invoke(new RetryInfo { Elapsed = clock.Elapsed, Reason = failure.Text });
-
-                // WaitAsync gets the cancellation token, so that a canceled call ends on the canceling thread. If
-                // Task.Delay got the cancellation token, this method would continue on another thread.
-                await Task.Delay(delay, Time, CancellationToken.None)
-                    .WaitAsync(cancellationToken)
-                    .ConfigureAwait(false);
+                ReportRetry(call, state.Attempts, addressIndex, failure, clock.Elapsed, delay);
+                await DelayAsync(delay, cancellationToken).ConfigureAwait(false);
                 state.Remaining = timeout - clock.Elapsed;
                 if (failure.IsTimeout)
                 {
@@ -216,11 +208,7 @@ internal sealed partial class CallRunner : IDisposable
                 var response = new ServerResponse(message, _options.MaxResponseBytes);
                 try
                 {
-                    Problem? problem = null;
-                    if (response.Status >= 400)
-                    {
-                        problem = await response.ReadProblemAsync(linked.Token).ConfigureAwait(false);
-                    }
+                    Problem? problem = await ReadProblemIfFailedAsync(response, linked.Token).ConfigureAwait(false);
 
                     // The primary refuses a write with a missing or outdated Idempotency-Position, and responds with a
                     // new position. This attempt then sends the write once more, with the new position.
@@ -231,13 +219,10 @@ internal sealed partial class CallRunner : IDisposable
                         continue;
                     }
 
-                    if (extraTimeForBody > TimeSpan.Zero)
+                    TimeSpan remaining = timeLimit + extraTimeForBody - Time.GetElapsedTime(began);
+                    if (extraTimeForBody > TimeSpan.Zero && remaining > TimeSpan.Zero)
                     {
-                        TimeSpan remaining = timeLimit + extraTimeForBody - Time.GetElapsedTime(began);
-                        if (remaining > TimeSpan.Zero)
-                        {
-                            deadline.CancelAfter(remaining);
-                        }
+                        deadline.CancelAfter(remaining);
                     }
 
                     ParsedResponse<T> result = await parse(response, problem, linked.Token).ConfigureAwait(false);
@@ -274,6 +259,39 @@ internal sealed partial class CallRunner : IDisposable
     // The other kinds of failure would be the same at every address.
     private static bool MaySucceedAtAnotherAddress(FailureKind kind) =>
         kind is FailureKind.NotSent or FailureKind.NothingDone or FailureKind.Unknown;
+
+    private static async ValueTask<Problem?> ReadProblemIfFailedAsync(
+        ServerResponse response,
+        CancellationToken cancellationToken
+    )
+    {
+        if (response.Status < 400)
+        {
+            return null;
+        }
+
+        return await response.ReadProblemAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    private void ReportRetry(
+        Call call,
+        int attempts,
+        int addressIndex,
+        Failure failure,
+        TimeSpan elapsed,
+        TimeSpan delay
+    )
+    {
+        long elapsedMs = (long)elapsed.TotalMilliseconds;
+        long delayMs = (long)delay.TotalMilliseconds;
+        LogRetry(call.Operation, delayMs, attempts, _endpoints[addressIndex], elapsedMs, failure.Text);
+        _options.OnRetry?.Invoke(new RetryInfo { Elapsed = elapsed, Reason = failure.Text });
+    }
+
+    // WaitAsync gets the cancellation token, so that a canceled call ends on the canceling thread. If Task.Delay got
+    // the token, the call would continue on another thread.
+    private Task DelayAsync(TimeSpan delay, CancellationToken cancellationToken) =>
+        Task.Delay(delay, Time, CancellationToken.None).WaitAsync(cancellationToken);
 
     private Call WithIdempotencyPosition(Call call)
     {

@@ -89,20 +89,7 @@ internal sealed class PrefixDeletes(
         {
             int limit = (int)Math.Min(request.Limit - deletedCount, PrimaryDeletes.MaxKeys);
             var page = new PrefixDeleteRequest(view.Epoch, request.Prefix, resumeAfterKey, limit);
-            PrefixDeleteReply? reply = await SendAsync(view, page);
-            if (reply is null)
-            {
-                locator.OnPrimaryFailed(view, repliedView: null);
-                string reason = observer.LatestAvailability.NoAnswerReason;
-                return new PrefixDeleteReply(
-                    WriteOutcome.Unknown,
-                    Deleted: 0,
-                    Next: resumeAfterKey,
-                    View: null,
-                    reason
-                );
-            }
-
+            PrefixDeleteReply reply = await SendAsync(view, page);
             if (reply.Status != WriteOutcome.Done)
             {
                 // A failed page may have deleted some keys. The while loop counts only the keys of completed pages.
@@ -163,8 +150,21 @@ internal sealed class PrefixDeletes(
         );
     }
 
+    private async Task<PrefixDeleteReply> SendAsync(MasterView view, PrefixDeleteRequest request)
+    {
+        PrefixDeleteReply? reply = await TrySendAsync(view, request);
+        if (reply is not null)
+        {
+            return reply;
+        }
+
+        locator.OnPrimaryFailed(view, repliedView: null);
+        string reason = observer.LatestAvailability.NoAnswerReason;
+        return new PrefixDeleteReply(WriteOutcome.Unknown, Deleted: 0, Next: request.After, View: null, reason);
+    }
+
     // Returns null if the outcome is unknown.
-    private async Task<PrefixDeleteReply?> SendAsync(MasterView view, PrefixDeleteRequest request)
+    private async Task<PrefixDeleteReply?> TrySendAsync(MasterView view, PrefixDeleteRequest request)
     {
         // The view may name this node as the primary before the node has taken the role. It would refuse its own call.
         if (view.Primary == context.Self)
