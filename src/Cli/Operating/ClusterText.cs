@@ -21,7 +21,12 @@ internal static class ClusterText
     /// Writes the result of a command that has changed the cluster: <paramref name="state"/> if the output is JSON, and
     /// otherwise <paramref name="sentence"/>. Returns the exit code for success.
     /// </summary>
-    public static async Task<int> PrintResultAsync(Terminal terminal, OutputKind output, string sentence, ClusterState state)
+    public static async Task<int> PrintResultAsync(
+        Terminal terminal,
+        OutputKind output,
+        string sentence,
+        ClusterState state
+    )
     {
         await terminal.Text.WriteLineAsync(output == OutputKind.Json ? Json(state) : sentence);
         return ExitCode.Success;

@@ -45,7 +45,10 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
             return new Health(HealthLevel.Warning, warnings);
         }
 
-        return new Health(HealthLevel.Ok, [$"{ClusterText.DescribeMasters(state)}; {DescribeNodes(state.Nodes.Count)}"]);
+        return new Health(
+            HealthLevel.Ok,
+            [$"{ClusterText.DescribeMasters(state)}; {DescribeNodes(state.Nodes.Count)}"]
+        );
     }
 
     private static string DescribeNodes(int nodes) => nodes == 1 ? "1 node answers" : $"all {nodes} nodes answer";

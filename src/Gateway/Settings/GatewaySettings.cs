@@ -22,7 +22,8 @@ internal sealed record GatewaySettings : CommonSettings
         GatewayEndpoints.TryParse(Cluster.Join?.ToString() ?? "127.0.0.1") ?? [];
 
     /// <summary>The identity that the gateway proves to the silos; <see langword="null"/> without a key.</summary>
-    public PeerIdentity? Identity => Security.ClusterKey is { } key ? ClusterKey.ParseGatewaySetting(key, Node.Name) : null;
+    public PeerIdentity? Identity =>
+        Security.ClusterKey is { } key ? ClusterKey.ParseGatewaySetting(key, Node.Name) : null;
 
     /// <summary>Reads the settings from a configuration.</summary>
     /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>

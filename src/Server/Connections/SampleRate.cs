@@ -2,8 +2,8 @@ namespace Diststore.Server.Connections;
 
 /// <summary>
 /// Selects a random sample of about <see cref="MaxPerSecond"/> requests per second. Each request has the same chance,
-/// so that a client that repeats a pattern is sampled correctly. <see cref="NextWeight"/> is thread-safe. Callers of the
-/// other methods must hold a lock.
+/// so that a client that repeats a pattern is sampled correctly. <see cref="NextWeight"/> is thread-safe. Callers of
+/// the other methods must hold a lock.
 /// </summary>
 internal sealed class SampleRate
 {

@@ -53,7 +53,9 @@ internal sealed class NodeGroup : IAsyncDisposable
     public ServiceState State =>
         ServiceState.Of(
             _supervisors.Select(static node => node.NotReadyReason).FirstOrDefault(static reason => reason is not null),
-            _supervisors.Select(static node => node.NotWritableReason).FirstOrDefault(static reason => reason is not null)
+            _supervisors
+                .Select(static node => node.NotWritableReason)
+                .FirstOrDefault(static reason => reason is not null)
         );
 
     /// <summary>

@@ -43,7 +43,10 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
             object? serviceKey = service.ServiceKey;
             if (service.ServiceType == typeof(IConnectionListenerFactory))
             {
-                services[i] = ServiceDescriptor.KeyedSingleton<IConnectionListenerFactory>(serviceKey, CreateListenerFactory);
+                services[i] = ServiceDescriptor.KeyedSingleton<IConnectionListenerFactory>(
+                    serviceKey,
+                    CreateListenerFactory
+                );
             }
             else if (service.ServiceType == typeof(IConnectionFactory))
             {

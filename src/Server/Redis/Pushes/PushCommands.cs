@@ -211,7 +211,9 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
 
         var matching = new List<byte[]>();
         // Matching can be slow, so other connections run between the chunks.
-        foreach (string[] chunk in backend.Messages.SubscribedNames(arePatterns: false).Chunk(Pipeline.MaxCommandsAtOnce))
+        foreach (
+            string[] chunk in backend.Messages.SubscribedNames(arePatterns: false).Chunk(Pipeline.MaxCommandsAtOnce)
+        )
         {
             await mailbox.Client.YieldAsync();
             foreach (byte[] channel in chunk.Select(Encoding.Latin1.GetBytes))
