@@ -1,81 +1,81 @@
 #!/usr/bin/env bash
-# Measures the Redis protocol with redis-benchmark: Redis, Garnet and three nodes on this machine, in turns. Prints a table in Markdown.
+# Compares the Redis protocol of three nodes with two peers on this machine, in turns. Prints a table in Markdown.
+#   - Valkey makes the same promise: it has a replica, both sync each write, and WAITAOF follows each pipeline of writes.
+#   - Kvrocks syncs each write to one disk.
+# The reads get random keys that have an expiry, as sessions do. Installs the peers from conda-forge with micromamba,
+# unless BENCH_PEERS names a folder that has them.
 #
-#   bench/redis.sh [ROUNDS [SECONDS]]        default: 5 rounds of about 3 s for each case
+#   bench/redis.sh [ROUNDS [SECONDS [KEYS]]]        default: 5 rounds of 3 s for each case, a million keys
 set -euo pipefail
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
-rounds=${1:-5} seconds=${2:-3}
-garnet_version=2.2.13 connections=50 bytes=100 keys=1000
-need curl wrk dotnet redis-server redis-benchmark:redis-tools
+rounds=${1:-5} seconds=${2:-3} keys=${3:-1000000}
+need curl dotnet
 disk=$(on_disk)
 publish src/Silo
-dotnet tool install garnet-server --version $garnet_version --tool-path "$work/garnet" >"$work/build.log"
+build bench/Load
+peers=${BENCH_PEERS:-$work/peers/bin}
+if [[ ! -x $peers/valkey-server ]]; then
+  command -v micromamba >/dev/null || { say "install micromamba, or set BENCH_PEERS to a folder with Valkey and Kvrocks"; exit 1; }
+  micromamba create -q -y -p "$work/peers" -c conda-forge valkey-server=9.1.0 kvrocks=2.14.0 >"$work/build.log"
+fi
 
+# --- Servers.
+start_valkey() { # NAME ADDRESS OPTION...
+  mkdir "$work/$1"
+  start "$1" "$peers/valkey-server" --bind "$2" --port "$free_port" --dir "$work/$1" --protected-mode no --save '' \
+    --appendonly yes --appendfsync always "${@:3}"
+}
+start_valkey valkey 127.1.5.1 --repl-diskless-sync-delay 0
+start_valkey replica 127.1.5.2 --replicaof 127.1.5.1 "$free_port"
+start kvrocks "$peers/kvrocks" --bind 127.1.5.3 --port "$free_port" --dir "$work/kvrocks" --rocksdb.write_options.sync yes
 newest=$((base + 6)) copies=$((base + 7))
-start redis redis-server --bind 127.1.5.1 --port "$free_port" --save ''
-start synced redis-server --bind 127.1.5.2 --port "$free_port" --save '' --appendonly yes --appendfsync always
-start garnet "$work/garnet/garnet-server" --bind 127.1.5.3 --port "$free_port" --memory 1g --index 64m
 start_silos --Diststore:Redis:Port=$newest --Diststore:Redis:CopiesPort=$copies
 curl -fsS -o /dev/null -X PUT -d 1 "${nodes[0]}/v1/kv/first" # the first write elects the masters
 until_complete 1 3
-primary=$(host_with primary) other=$(host_with copies)
-write_put_script
+declare -A address=(
+  [valkey]=127.1.5.1:$free_port [kvrocks]=127.1.5.3:$free_port
+  [primary]=$(host_with primary):$newest [other]=$(host_with copies):$newest [copies]=$(host_with copies):$copies)
 
-# The cases, as "HOST PORT COMMAND". Each runs without a pipeline, and with 16 commands in one.
-cases=(redis garnet copies primary other synced set)
-declare -A target=(
-  [redis]="127.1.5.1 $free_port get" [garnet]="127.1.5.3 $free_port get" [synced]="127.1.5.2 $free_port set"
-  [copies]="$other $copies get" [primary]="$primary $newest get" [other]="$other $newest get" [set]="$primary $newest set")
-declare -A requests
-
-# rate HOST PORT COMMAND PIPELINE REQUESTS: prints the commands per second. SET writes mostly new keys, as the PUT does.
-# redis-benchmark fails at the first error reply.
+# rate SERVER COMMAND CONNECTIONS PIPELINE [KEYS]: prints the commands per second. Fails at the first error or miss.
 rate() {
-  redis-benchmark -h "$1" -p "$2" -t "$3" -P "$4" -n "$5" -c $connections -d $bytes -r "$([[ $3 == get ]] && echo $keys || echo 100000000)" --csv |
-    awk -F'"' 'NR == 2 { printf "%.0f\n", $4 }'
+  local waitaof=0
+  if [[ $1 == valkey && $2 != get ]]; then waitaof=1; fi
+  dotnet "$(program bench/Load Diststore.Load)" redis --server "${address[$1]}" --command "$2" --connections "$3" \
+    --pipeline "$4" --keys "${5:-$keys}" --seconds "$seconds" --waitaof $waitaof
 }
 
-value=$(head -c $bytes /dev/zero | tr '\0' x)
-for name in redis garnet primary; do
-  read -r host port _ <<<"${target[$name]}"
-  seq -f "SET key:%012g $value" 0 $((keys - 1)) | redis-cli -h "$host" -p "$port" >/dev/null
+for server in valkey kvrocks primary; do
+  say "filling $server"
+  rate $server fill 50 64 >/dev/null
 done
 
-# Round 0 warms up, and finds the number of requests that takes the seconds.
-for ((round = 0; round <= rounds; round++)); do
-  say "round $round of $rounds"
-  for depth in 1 16; do
-    for name in "${cases[@]}"; do
-      # shellcheck disable=SC2086 # three words
-      now=$(rate ${target[$name]} $depth "${requests[$name-$depth]:-$((60000 * (depth > 1 ? 4 : 1)))}")
-      requests[$name-$depth]=$((now * seconds))
-      ((round == 0)) || echo "$now" >>"$work/$name-$depth"
-    done
+# --- The cases, as "TEXT|NODE|TARGET|COMMAND CONNECTIONS PIPELINE [KEYS]". The target is a ratio to Valkey.
+# The reads come first, because SET removes the expiry of a key.
+cases=(
+  'newest `GET` at the primary, one connection|primary|0.6|get 1 1'
+  'the same, 50 connections|primary|0.6|get 50 1'
+  'the same, pipelines of 16|primary|0.7|get 50 16'
+  'newest `GET` at another node, 50 connections|other|0.3|get 50 1'
+  '`GET` from copies, 1,000 keys, 50 connections|copies||get 50 1 1000'
+  '`SET`, 50 connections|primary|0.9|set 50 1'
+  '`SET`, pipelines of 16|primary|0.4|set 50 16')
+
+echo
+echo "\`bench/redis.sh $rounds $seconds $keys\`: medians, values of 100 bytes, $(nproc) cores for all processes, $disk."
+echo
+echo "| a second | Diststore | Valkey | Kvrocks | ratio to Valkey | target |"
+echo "| --- | --- | --- | --- | --- | --- |"
+for case in "${cases[@]}"; do
+  IFS='|' read -r text node target load <<<"$case"
+  read -r -a load <<<"$load"
+  rm -f "$work"/*.rates
+  rate "$node" "${load[@]}" >/dev/null # warms up
+  for ((round = 1; round <= rounds; round++)); do
+    for server in "$node" valkey kvrocks; do rate "$server" "${load[@]}" >>"$work/$server.rates"; done
   done
-  now=$(load_with put $connections "$seconds" "http://$primary:$base" "/v1/kv/put-$round-")
-  ((round == 0)) || echo "${now%% *}" >>"$work/put"
-done
-
-# row TEXT CASE BASE BASE-TEXT [TARGET]
-row() {
-  local ratio
-  paste "$work/$2" "$work/$3" | awk '{ printf "%.2f\n", $1 / $2 }' >"$work/ratio"
-  ratio=$(median "$work/ratio")
-  echo "| $1 | $(median "$work/$2") | $ratio of $4 | ${5:+$5, $(met "$ratio" '>=' "$5")} |"
-}
-
-echo
-echo "\`bench/redis.sh $rounds $seconds\`: medians, $connections connections, values of $bytes bytes, $(nproc) cores for all processes, $disk."
-echo
-echo "| case | commands/s | ratio | target |"
-echo "| --- | --- | --- | --- |"
-for depth in 1 16; do
-  if ((depth == 1)); then with='' targets=(0.9 0.7 0.5 1.2); else with=', `-P 16`' targets=(0.9 0.8 0.7 4); fi
-  row "Garnet's \`GET\`$with" garnet-$depth redis-$depth Redis
-  row "\`GET\` from copies$with" copies-$depth garnet-$depth Garnet "${targets[0]}"
-  row "newest \`GET\` at the primary$with" primary-$depth garnet-$depth Garnet "${targets[1]}"
-  row "newest \`GET\` at another node$with" other-$depth garnet-$depth Garnet "${targets[2]}"
-  row "\`SET\`$with" set-$depth put "HTTP's PUT" "${targets[3]}"
-  row "\`SET\`$with" set-$depth synced-$depth 'Redis with `appendfsync always`'
+  paste "$work/$node.rates" "$work/valkey.rates" | awk '{ printf "%.2f\n", $1 / $2 }' >"$work/ratios"
+  ratio=$(median "$work/ratios")
+  echo "| $text | $(median "$work/$node.rates") | $(median "$work/valkey.rates") | $(median "$work/kvrocks.rates") |" \
+    "$ratio | ${target:+$target, $(met "$ratio" '>=' "$target")} |"
 done

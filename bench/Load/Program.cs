@@ -15,6 +15,8 @@ const string Usage = """
         stores the numbered entries of this range; its end is exclusive
     Diststore.Load reads --urls URL,URL,... --count N --of N [--connections N] [--bytes N]
         reads random entries out of the first --of that fill stored, and compares
+    Diststore.Load redis --server ADDRESS:PORT --command get|set|fill [--seconds N] [--connections N] [--pipeline N] [--keys N] [--waitaof 1]
+        reads or writes random keys; fill writes all of them, with an expiry; --waitaof ends each pipeline with WAITAOF; prints commands per second
     Diststore.Load list --get URL
         lists all keys; prints their number
     Diststore.Load long-keys|large|delete|expire --urls URL,URL,... --count N [--connections N] [--key-bytes N | --bytes N | --in SECONDS]
@@ -46,6 +48,7 @@ try
         "outages" => await Outages.RunAsync(arguments),
         "fill" => await Filling.FillAsync(arguments),
         "reads" => await Filling.ReadAsync(arguments),
+        "redis" => RedisLoad.Run(arguments),
         "list" => await Filling.ListAsync(arguments),
         "long-keys" => await Volume.LongKeysAsync(arguments),
         "large" => await Volume.LargeAsync(arguments),
