@@ -45,12 +45,9 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     [Alias("GetMany")]
     Task<ReadResult[]> GetManyAsync(MultiGetRequest query);
 
-    /// <summary>
-    /// Reads keys in one snapshot of the primary. Returns the first entries, and the name of the node that holds the
-    /// remaining entries.
-    /// </summary>
-    [Alias("BeginSnapshot")]
-    Task<SnapshotReply> BeginSnapshotAsync(MultiGetRequest query);
+    /// <summary>Reads keys in one snapshot of the primary.</summary>
+    [Alias("GetSnapshot")]
+    Task<SnapshotReply> GetSnapshotAsync(MultiGetRequest query);
 
     /// <summary>Runs a transaction on the masters. The node forwards a cancellation to the primary.</summary>
     [Alias("Write")]

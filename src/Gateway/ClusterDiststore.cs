@@ -245,34 +245,19 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     // A strong read of several keys takes all entries from one snapshot of the primary's store. Any node can ask the
-    // primary for that snapshot. If the reply lacks some entries, the gateway calls the primary directly for the
-    // remaining entries.
+    // primary for that snapshot.
     private Task<MultiGetResult> ReadSnapshotAsync(MultiGetRequest query)
     {
         return _readLimiter.RunAsync(ReadAsync, static () => MultiGetResult.Failed(TooManyReads));
 
         async Task<MultiGetResult> ReadAsync()
         {
-            long startedAt = _time.GetTimestamp();
             SnapshotReply? reply = await ReadFromAnyNodeAsync(
-                grain => grain.BeginSnapshotAsync(query),
+                grain => grain.GetSnapshotAsync(query),
                 isFinal: static reply => reply.Status != SnapshotStatus.Unknown
             );
-            IReadOnlyList<Entry?>? entries = null;
-            if (reply is not null)
-            {
-                entries = await reply.FetchAllEntriesAsync(ReadSnapshotPartAsync);
-            }
-
-            TimeSpan elapsed = _time.GetElapsedTime(startedAt);
-            return MultiGetResult.Of(reply, entries, reply?.Node ?? "", query.Keys.Length, elapsed, Availability);
+            return MultiGetResult.Of(reply, reply?.Node ?? "", query.Keys.Length, Availability);
         }
-    }
-
-    private async Task<SnapshotPart?> ReadSnapshotPartAsync(string node, Guid id, int from)
-    {
-        var reply = await CallNamedNodeAsync(node, grain => grain.ReadSnapshotRestAsync(id, from));
-        return reply.Result;
     }
 
     /// <inheritdoc/>

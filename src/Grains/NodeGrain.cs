@@ -53,10 +53,10 @@ internal sealed class NodeGrain(
         return ServingNode().GetManyAsync(query).AsTask();
     }
 
-    public Task<SnapshotReply> BeginSnapshotAsync(MultiGetRequest query)
+    public Task<SnapshotReply> GetSnapshotAsync(MultiGetRequest query)
     {
         GatewayRequests.Check(query.Keys, MultiGetRequest.MaxKeys);
-        return ServingNode().BeginSnapshotAsync(query);
+        return ServingNode().GetSnapshotAsync(query);
     }
 
     public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken)
@@ -196,8 +196,6 @@ internal sealed class NodeGrain(
         ArgumentOutOfRangeException.ThrowIfGreaterThan(query.Keys.Length, MultiGetRequest.MaxKeys);
         return node.ReadSnapshotAsync(query);
     }
-
-    public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) => node.ReadSnapshotRestAsync(id, from);
 
     public Task<LocalReply> FetchLocalAsync(string key) => node.FetchLocalAsync(key);
 

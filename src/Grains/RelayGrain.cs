@@ -83,8 +83,6 @@ internal sealed class RelayGrain(ITransport transport) : Grain, IRelayGrain
 
     public Task<WatchReply> WatchAsync(ChangesQuery query) => Target.WatchAsync(query);
 
-    public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) => Target.ReadSnapshotRestAsync(id, from);
-
     public Task<BackupStart> StartBackupAsync() => Target.StartBackupAsync();
 
     public Task<BackupPart> ReadBackupAsync(Guid id) => Target.ReadBackupAsync(id);

@@ -31,14 +31,12 @@ internal sealed class EntryReader : IDisposable
     private readonly Engine _engine;
     private readonly EntryRows _entryRows;
     private readonly EntryCache _cache;
-    private readonly Func<StoreState> _getState;
 
-    public EntryReader(Engine engine, EntryRows entries, EntryCache cache, Func<StoreState> state, string nodeName)
+    public EntryReader(Engine engine, EntryRows entries, EntryCache cache, string nodeName)
     {
         _engine = engine;
         _entryRows = entries;
         _cache = cache;
-        _getState = state;
         _entryReads = new ReadThreads($"store-read {nodeName}", EntryReadThreads);
         _singleFlight = new SingleFlightReads(_entryReads, (family, key) =>
             _engine.Use(() => ReadFromDisk(family, key))
@@ -170,10 +168,6 @@ internal sealed class EntryReader : IDisposable
     {
         ArgumentNullException.ThrowIfNull(keys);
 
-        if (ReadWithoutSnapshot(keys, maxBytes) is { } fromMemory)
-        {
-            return fromMemory;
-        }
 
         // Keeps the engine open while the snapshot exists.
         _engine.Enter();
@@ -219,35 +213,6 @@ internal sealed class EntryReader : IDisposable
         {
             _engine.Exit();
         }
-    }
-
-    // Tries to read the keys from memory, without a snapshot. The entries are consistent if none is newer than the
-    // position that was applied when the read began. Returns null if an entry is newer, if an entry needs the disk, or
-    // if the entries together are too large.
-    private ManyEntries? ReadWithoutSnapshot(IReadOnlyList<string> keys, long maxBytes)
-    {
-        long appliedAtStart = _getState().Applied.Sequence;
-        long bytesLeft = Math.Min(maxBytes, MaxCallerThreadBytes);
-        var entries = new Entry?[keys.Count];
-        for (int i = 0; i < entries.Length; i++)
-        {
-            if (!TryRead(keys[i], out Entry? entry) || entry?.Version.Sequence > appliedAtStart)
-            {
-                return null;
-            }
-
-            entries[i] = entry;
-            bytesLeft -= entry?.SizeBytes ?? Entry.OverheadBytes;
-            if (bytesLeft < 0)
-            {
-                return null;
-            }
-        }
-
-        // The loop cannot check the version of a key without an entry. Such a key may have been deleted after this read
-        // began, and the tombstone may already be removed. But that removal would have raised CompactedThrough above
-        // `appliedAtStart`.
-        return _getState().CompactedThrough <= appliedAtStart ? new ManyEntries(entries) : null;
     }
 
     private static long SizeBytes(EntryOrHead row) => row.Entry?.SizeBytes ?? SizeBytes(row.Head);

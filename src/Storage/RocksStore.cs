@@ -54,7 +54,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
         _instruments = new StorageInstruments(options.NodeName, options.Path, options.TimeProvider);
         var entryRows = new EntryRows(_engine);
         var expiryWatermark = new ExpiryScanWatermark();
-        _reader = new EntryReader(_engine, entryRows, cache, () => State, options.NodeName);
+        _reader = new EntryReader(_engine, entryRows, cache, options.NodeName);
         _snapshots = new ScanSnapshots<Snapshot>(options.TimeProvider, static snapshot => snapshot.Dispose());
         _scanner = new StoreScanner(_engine, entryRows, expiryWatermark, _snapshots);
         _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);

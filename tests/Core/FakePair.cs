@@ -35,7 +35,8 @@ internal sealed class FakePair : ITransport
 
     public Func<MultiGetRequest, SnapshotReply>? OnSnapshot { get; set; }
 
-    public Func<Guid, int, SnapshotPart>? OnRest { get; set; }
+    /// <summary>Snapshots are answered after this task.</summary>
+    public Task SnapshotGate { get; set; } = Task.CompletedTask;
 
     public Func<PrefixDeleteRequest, PrefixDeleteReply>? OnDelete { get; set; }
 
@@ -94,8 +95,7 @@ internal sealed class FakePair : ITransport
                 nameof(IPeer.StartSyncAsync) => Answer(args, Pair!.OnStart, Pair.Starts),
                 nameof(IPeer.ReadSyncChangesAsync) => Answer(args, Pair!.OnChanges),
                 nameof(IPeer.GetInvalidationsAsync) => Answer(args, Pair!.OnFollow),
-                nameof(IPeer.ReadSnapshotAsync) => Answer(args, Pair!.OnSnapshot),
-                nameof(IPeer.ReadSnapshotRestAsync) => Task.FromResult(Pair!.OnRest!((Guid)args![0]!, (int)args[1]!)),
+                nameof(IPeer.ReadSnapshotAsync) => ReadSnapshotAsync(args),
                 nameof(IPeer.DeletePrefixPageAsync) => Answer(args, Pair!.OnDelete),
                 nameof(IPeer.FetchAsync) => Fetch((FetchRequest[])args![0]!),
                 nameof(IPeer.PingAsync) => Answer(args, Pair!.OnPing),
@@ -104,6 +104,12 @@ internal sealed class FakePair : ITransport
                 nameof(IPeer.ConfirmEpochAsync) => Pair!.OnConfirm!((ConfirmRequest)args![0]!),
                 _ => throw new NotSupportedException(targetMethod.Name),
             };
+
+        private async Task<SnapshotReply> ReadSnapshotAsync(object?[]? args)
+        {
+            await Pair!.SnapshotGate;
+            return await Answer(args, Pair.OnSnapshot);
+        }
 
         private Task<FetchReply?[]> Fetch(FetchRequest[] requests)
         {

@@ -1,3 +1,4 @@
+using Diststore.Core.Replication.Primary;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
@@ -170,85 +171,16 @@ public sealed class MultiGetTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Parts_beyond_the_first_message_are_held_from_the_same_state()
+    public async Task A_snapshot_is_one_message_with_a_limit()
     {
-        string[] keys = [.. Enumerable.Range(0, 8).Select(static i => $"k{i}"), "none"];
-        await WriteAllAsync(1);
-        SnapshotReply first = await _node.ReadSnapshotAsync(new MultiGetRequest(keys));
-        Assert.Equal(
-            (SnapshotStatus.Read, 2, 9, OneNode.Name),
-            (first.Status, first.Entries.Length, first.Count, first.Node)
-        );
-        await WriteAllAsync(2);
-
-        var parts = new List<int>();
-        IReadOnlyList<Entry?>? all = await first.FetchAllEntriesAsync(
-            async (node, id, from) =>
-            {
-                SnapshotPart part = await _node.ReadSnapshotRestAsync(id, from);
-                parts.Add(part.Entries.Length);
-                return part;
-            }
-        );
-        Assert.Equal([2, 2, 3], parts);
-        Assert.Equal([1, 1, 1, 1, 1, 1, 1, 1, null], all!.Select(static entry => (int?)entry?.Value![0]));
-
-        // The caller has all parts, so none is held.
-        Assert.Empty((await _node.ReadSnapshotRestAsync(first.ContinuationId, 2)).Entries);
-        Assert.Empty((await _node.ReadSnapshotRestAsync(Guid.NewGuid(), 0)).Entries);
-
-        Task WriteAllAsync(byte value) =>
-            Task.WhenAll(
-                keys[..8]
-                    .Select(async key =>
-                    {
-                        byte[] bytes = new byte[400_000];
-                        bytes[0] = value;
-                        await _node.WriteAsync(new Write(key, bytes));
-                    })
-            );
-    }
-
-    [Fact]
-    public async Task Parts_are_held_until_the_caller_has_given_up()
-    {
-        await _node.StopAsync();
-        Start(minInSync: 1, Deadline);
-        await PutAsync("a", MiB);
+        await PutAsync("a", 3 * MiB);
         await PutAsync("b", MiB);
-        _store.Given = [];
-        await GatherAsync();
-        Assert.Equal(2, _store.Given.Count);
-        await Eventually.TrueAsync(() =>
-        {
-            GC.Collect();
-            return Task.FromResult(!_store.Given.Any(static given => given.IsAlive));
-        });
+        await PutAsync("c", 1);
 
-        async Task GatherAsync()
-        {
-            SnapshotReply first = await _node.ReadSnapshotAsync(new MultiGetRequest(["a", "b"]));
-            Assert.Single(first.Entries);
-            Assert.Equal("b", Assert.Single((await _node.ReadSnapshotRestAsync(first.ContinuationId, 1)).Entries)!.Key);
-        }
-    }
+        MultiGetResult result = await _node.ReadManyAsync(new MultiGetRequest(["a", "none", "b", "c"], Strong));
 
-    [Fact]
-    public async Task Held_parts_are_limited_in_number_and_time()
-    {
-        await _node.StopAsync();
-        Start(minInSync: 1, TimeSpan.FromMilliseconds(250));
-        await PutAsync("a", MiB);
-        await PutAsync("b", MiB);
-        var query = new MultiGetRequest(["a", "b"]);
-        await Eventually.TrueAsync(async () => (await _node.ReadSnapshotAsync(query)).Status == SnapshotStatus.Busy);
-
-        // Complete answers, and reads on this node, need no held parts.
-        Assert.Equal(SnapshotStatus.Read, (await _node.ReadSnapshotAsync(new MultiGetRequest(["a"]))).Status);
-        Assert.Equal(ReadOutcome.Found, (await _node.ReadManyAsync(query with { Options = Strong })).Read.Outcome);
-
-        // No caller fetches the parts.
-        await Eventually.TrueAsync(async () => (await _node.ReadSnapshotAsync(query)).Status == SnapshotStatus.Read);
+        Assert.Equal(["a", null, "b"], result.Entries.Select(static entry => entry?.Key));
+        Assert.Equal(3, result.Next);
     }
 
     [Fact]
@@ -256,20 +188,20 @@ public sealed class MultiGetTests : IAsyncLifetime
     {
         await _node.StopAsync();
         Start(minInSync: 1, TimeSpan.FromMilliseconds(250));
-        await PutAsync("a", 1);
+        await PutAsync("a", MiB); // too long for a read without waiting
         _store.Gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         _store.AtGate = 0;
         Task<SnapshotReply>[] asked =
         [
             .. Enumerable
-                .Range(0, SnapshotSessions.MaxReading)
+                .Range(0, PrimaryReads.MaxSnapshots)
                 .Select(_ => _node.ReadSnapshotAsync(new MultiGetRequest(["a"]))),
         ];
         Assert.Equal(
             SnapshotStatus.Busy,
             (await _node.ReadSnapshotAsync(new MultiGetRequest(["a"])).WaitAsync(Deadline)).Status
         );
-        Assert.Equal(SnapshotSessions.MaxReading, _store.AtGate);
+        Assert.Equal(PrimaryReads.MaxSnapshots, _store.AtGate);
         _store.Gate.SetResult();
         Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply =>
             Assert.Equal(SnapshotStatus.Read, reply.Status)
@@ -277,7 +209,7 @@ public sealed class MultiGetTests : IAsyncLifetime
         asked =
         [
             .. Enumerable
-                .Range(0, 4 * SnapshotSessions.MaxReading)
+                .Range(0, 4 * PrimaryReads.MaxSnapshots)
                 .Select(_ => _node.ReadSnapshotAsync(new MultiGetRequest(["a"]))),
         ];
         Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply =>

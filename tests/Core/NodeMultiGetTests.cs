@@ -190,33 +190,10 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     public async Task A_strong_read_collects_one_state_of_the_primary()
     {
         Entry?[] all = [Made("a", 1), null, Made("b", 2), Made("c", 3)];
-        var id = Guid.NewGuid();
-        var asked = new List<(Guid, int)>();
-        _pair.OnSnapshot = query => new SnapshotReply(
-            SnapshotStatus.Read,
-            all[..1],
-            query.Keys.Length,
-            "p",
-            id,
-            TimeSpan.FromSeconds(7)
-        );
-        _pair.OnRest = (rest, from) =>
-        {
-            asked.Add((rest, from));
-            return new SnapshotPart(all[from..(from + 1)]);
-        };
+        _pair.OnSnapshot = _ => new SnapshotReply(SnapshotStatus.Read, all, "p");
         MultiGetResult result = await ReadAsync(new ReadOptions(IsStrong: true), "a", "none", "b", "c");
         Assert.Equal(all, result.Entries);
-        Assert.Equal([(id, 1), (id, 2), (id, 3)], asked);
         Assert.Equal((Forwarding.Request, OneNode.Name, null), (result.Read.Forwarding, result.Read.Node, result.Next));
-        Assert.InRange(result.Read.Age, TimeSpan.FromSeconds(7), TimeSpan.FromSeconds(7) + Deadline);
-
-        // A missing part does not mean that the keys do not exist.
-        _pair.OnRest = static (_, _) => new SnapshotPart([]);
-        MultiGetResult broken = await _node.ReadManyAsync(
-            new MultiGetRequest(["a", "none"], new ReadOptions(IsStrong: true))
-        );
-        Assert.Equal((ReadOutcome.Unavailable, 0), (broken.Read.Outcome, broken.Entries.Count));
 
         _pair.OnSnapshot = _ => SnapshotReply.WithoutEntries(SnapshotStatus.Busy, "p");
         Assert.Equal(
@@ -229,6 +206,36 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
             .AsTask()
             .WaitAsync(Deadline);
         Assert.Equal(ReadOutcome.Unavailable, nobody.Read.Outcome);
+    }
+
+    [Theory]
+    [InlineData(MultiGetRequest.MaxKeys, 3)] // 2 calls begin at once; 1,500 keys need 2 further calls
+    [InlineData(45, 48)] // a reply has room for one read, so the other reads are sent again, alone
+    public async Task Concurrent_strong_reads_share_calls(int entriesInReply, int minCalls)
+    {
+        var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var keysOfCalls = new List<int>();
+        _pair.SnapshotGate = gate.Task;
+        _pair.OnSnapshot = query =>
+        {
+            keysOfCalls.Add(query.Keys.Length);
+            Entry?[] entries = [.. query.Keys.Take(entriesInReply).Select(static key => Made(key, 1))];
+            return new SnapshotReply(SnapshotStatus.Read, entries, "p");
+        };
+        string[][] reads = [.. Enumerable.Range(0, 52).Select(KeysOfRead)];
+
+        Task<MultiGetResult>[] results = [.. reads.Select(keys => ReadAsync(new ReadOptions(IsStrong: true), keys))];
+        gate.SetResult();
+
+        for (int i = 0; i < reads.Length; i++)
+        {
+            Assert.Equal(reads[i], (await results[i]).Entries.Select(static entry => entry!.Key));
+        }
+
+        Assert.InRange(keysOfCalls.Count, minCalls, minCalls + 4);
+        Assert.InRange(keysOfCalls.Max(), 31, MultiGetRequest.MaxKeys);
+
+        static string[] KeysOfRead(int read) => [.. Enumerable.Range(0, 30).Select(key => $"{read}-{key}")];
     }
 
     [Fact]

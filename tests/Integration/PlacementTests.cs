@@ -123,15 +123,8 @@ public sealed class PlacementTests
             }
 
             INodeGrain grain = nodes.Client.GetGrain<INodeGrain>(node.Name);
-            await Eventually.TrueAsync("the rest is read", async () => // a busy machine can need longer than the snapshot is kept
-            {
-                SnapshotReply first = await grain.BeginSnapshotAsync(new MultiGetRequest(keys));
-                Assert.Equal((SnapshotStatus.Read, 6, 1), (first.Status, first.Count, first.Entries.Length));
-                SnapshotPart part = await nodes
-                    .Client.GetGrain<INodeGrain>(first.Node)
-                    .ReadSnapshotRestAsync(first.ContinuationId, 1);
-                return Assert.Single(part.Entries)!.Value!.Length == 700_001;
-            });
+            SnapshotReply snapshot = await grain.GetSnapshotAsync(new MultiGetRequest(keys));
+            Assert.Equal((SnapshotStatus.Read, 6), (snapshot.Status, snapshot.Entries.Length));
             ReadResult[] some = await grain.GetManyAsync(new MultiGetRequest(["none", .. keys]));
             Assert.Equal([ReadOutcome.NotFound, ReadOutcome.Found], some.Select(static result => result.Outcome));
             Assert.InRange(some[1].RemainingTimeToLive!.Value, TimeSpan.FromMinutes(50), TimeSpan.FromHours(1));
@@ -139,7 +132,7 @@ public sealed class PlacementTests
                 grain.GetManyAsync(new MultiGetRequest(new string[BatchLimits.MaxRequests + 1]))
             );
             var tooMany = new MultiGetRequest(new string[MultiGetRequest.MaxKeys + 1]);
-            await Assert.ThrowsAnyAsync<ArgumentException>(() => grain.BeginSnapshotAsync(tooMany));
+            await Assert.ThrowsAnyAsync<ArgumentException>(() => grain.GetSnapshotAsync(tooMany));
         }
     }
 

@@ -115,9 +115,6 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
 
     public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query) => CallAsync(p => p.ReadSnapshotAsync(query));
 
-    public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) =>
-        CallAsync(p => p.ReadSnapshotRestAsync(id, from));
-
     public Task<LocalReply> FetchLocalAsync(string key) => CallAsync(p => p.FetchLocalAsync(key));
 
     public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) => CallAsync(p => p.ListFromPrimaryAsync(query));

@@ -11,12 +11,6 @@ internal sealed class ActiveRequests(NodeContext context)
 
     private int _count;
 
-    /// <summary>Counts a request that runs on the caller's thread, until <see cref="End"/>.</summary>
-    public void Begin() => Interlocked.Increment(ref _count);
-
-    /// <summary>Stops counting a request that <see cref="Begin"/> has counted.</summary>
-    public void End() => Interlocked.Decrement(ref _count);
-
     /// <summary>
     /// Runs a request on the node's scheduler. If the request throws because the node stops or the store has failed,
     /// the result is <paramref name="whenStopped"/>. For a write, this result may say "not done", because
@@ -24,7 +18,7 @@ internal sealed class ActiveRequests(NodeContext context)
     /// </summary>
     public async Task<T> ServeAsync<T>(Func<Task<T>> request, T whenStopped, CancellationToken cancellationToken)
     {
-        Begin();
+        Interlocked.Increment(ref _count);
         try
         {
             return await context.OnSchedulerAsync(request).WaitAsync(cancellationToken);
@@ -39,7 +33,7 @@ internal sealed class ActiveRequests(NodeContext context)
         }
         finally
         {
-            End();
+            Interlocked.Decrement(ref _count);
         }
     }
 

@@ -50,8 +50,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     private readonly FetchHandler _fetchHandler;
     private readonly ReadDispatcher _reads; // thread-safe
     private readonly ScanPath _scanPath;
-    private readonly SnapshotSessions _snapshotSessions;
-    private readonly SnapshotPath _snapshotPath;
+    private readonly SnapshotPath _snapshotPath; // thread-safe
     private readonly WritePath _writes;
     private readonly PrefixDeletes _prefixDeletes;
     private readonly BackupSessions _backups;
@@ -129,9 +128,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         var fetcher = new PeerFetcher(_context, _fetchHandler);
         var readPath = new ReadPath(_context, _roleManager, locator, _observer, queries, fetcher);
         _scanPath = new ScanPath(_context, locator, _observer);
-        _snapshotSessions = new SnapshotSessions(_context, _roleManager);
         var multiGetLimiter = new ConcurrencyLimiter(MaxMultiGets, MultiGet.MaxWaiting, settings.ReplyTimeout, time);
-        _snapshotPath = new SnapshotPath(_context, locator, _observer, _snapshotSessions, multiGetLimiter);
+        _snapshotPath = new SnapshotPath(_context, _roleManager, locator, _activeRequests, multiGetLimiter);
         var multiGet = new MultiGet(Name, multiGetLimiter);
         _reads = new ReadDispatcher(
             _context,
@@ -139,6 +137,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             _activeRequests,
             _localLookup,
             _poller,
+            _observer,
             readPath,
             _snapshotPath,
             multiGet
@@ -342,15 +341,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// </summary>
     public ValueTask<ReadResult[]> GetManyAsync(MultiGetRequest query) => _reads.GetManyForGatewayAsync(query);
 
-    /// <summary>
-    /// Reads many keys for a gateway, all from one state of the primary. The reply has as many entries as fit into one
-    /// message. The gateway fetches the remaining entries from the node that the reply names.
-    /// </summary>
-    public Task<SnapshotReply> BeginSnapshotAsync(MultiGetRequest query)
-    {
-        SnapshotReply whenStopped = SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name);
-        return _activeRequests.ServeAsync(() => _snapshotPath.BeginAsync(query), whenStopped, CancellationToken.None);
-    }
+    /// <summary>Reads many keys for a gateway, all from one state of the primary.</summary>
+    public Task<SnapshotReply> GetSnapshotAsync(MultiGetRequest query) => _snapshotPath.ReadAsync(query.Keys).AsTask();
 
     /// <summary>
     /// Finds replicated keys on this node without any call. Returns one element for each key. The element is
@@ -560,11 +552,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query) =>
-        _context.OnSchedulerAsync(() => _snapshotSessions.ReadFirstPartAsync(query));
-
-    /// <inheritdoc/>
-    public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) =>
-        _context.OnSchedulerAsync(() => Task.FromResult(_snapshotSessions.ReadRest(id, from)));
+        _context.OnSchedulerAsync(() => _snapshotPath.ReadAsPrimaryAsync(query));
 
     /// <inheritdoc/>
     public Task<LocalReply> FetchLocalAsync(string key) =>

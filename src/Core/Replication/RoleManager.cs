@@ -36,6 +36,7 @@ internal sealed class RoleManager
         Copies = copies;
         LocalEntries = locals;
         Views = new ViewTracker(context, EnterActiveView);
+        Lease = new ReadLease(context, this);
         Replication = new ReplicationHandler(context, this);
         LostWrites = new LostWritesCheck(context, Views);
         Scrubber = new Scrubber(context, this);
@@ -56,6 +57,9 @@ internal sealed class RoleManager
         get => _learner;
         private set => _learner = value;
     }
+
+    /// <summary>The lease that this node holds as the primary, or has granted to the primary.</summary>
+    public ReadLease Lease { get; }
 
     /// <summary>Handles the primary's replication requests.</summary>
     public ReplicationHandler Replication { get; }

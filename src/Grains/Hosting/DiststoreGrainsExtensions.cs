@@ -41,7 +41,7 @@ public static class DiststoreGrainsExtensions
             provider.GetRequiredService<IStore>(),
             provider.GetRequiredService<ITransport>(),
             new NodeScheduler(),
-            provider.GetRequiredService<TimeProvider>(),
+            BootTimeProvider.Instance,
             new Random(),
             provider.GetRequiredService<ILogger<Node>>(),
             provider.GetService<IMeterFactory>(),

@@ -60,7 +60,7 @@ public sealed class ClusterDiststoreTests
             method switch
             {
                 "GetManyAsync" => ((MultiGetRequest)args[0]!).Keys.Select(Found).ToArray(),
-                "BeginSnapshotAsync" => new SnapshotReply(SnapshotStatus.Read, [Found("x").Entry], 1, "b"),
+                "GetSnapshotAsync" => new SnapshotReply(SnapshotStatus.Read, [Found("x").Entry], "b"),
                 _ => null,
             };
         Task<MultiGetResult> bounded = nodes.Store.ReadManyAsync(new MultiGetRequest(["x", "y"])).AsTask();
@@ -77,7 +77,7 @@ public sealed class ClusterDiststoreTests
         nodes["c"].Answer = static (method, _) =>
             method == "GetManyAsync"
                 ? new ReadResult[] { new(ReadOutcome.Unavailable, null, "c", "why") }
-                : new SnapshotReply(SnapshotStatus.Unknown, [], 0, "c");
+                : new SnapshotReply(SnapshotStatus.Unknown, [], "c");
         MultiGetResult unknown = await nodes.Store.ReadManyAsync(new MultiGetRequest(["x"]));
         Assert.Equal((ReadOutcome.Unavailable, "keys[0]: why"), (unknown.Read.Outcome, unknown.Read.Detail));
         Assert.Equal(
@@ -85,42 +85,6 @@ public sealed class ClusterDiststoreTests
             (await nodes.Store.ReadManyAsync(new MultiGetRequest(["x"], strong))).Read.Outcome
         );
         Assert.Empty((await nodes.Store.ReadManyAsync(new MultiGetRequest([], strong))).Entries);
-    }
-
-    [Fact]
-    public async Task The_rest_of_a_snapshot_is_read_from_the_node_that_has_it()
-    {
-        var nodes = new FakeNodes("a", "p");
-        var id = Guid.NewGuid();
-        Entry?[] all = [Found("x").Entry, null, Found("y").Entry];
-        var reply = new SnapshotReply(SnapshotStatus.Read, all[..1], 3, "p", id, TimeSpan.FromSeconds(1));
-        nodes["a"].Answer = (method, _) => method == "BeginSnapshotAsync" ? reply : new TimeoutException();
-        nodes["p"].Answer = (method, args) =>
-            method switch
-            {
-                "BeginSnapshotAsync" => reply,
-                "ReadSnapshotRestAsync" when (Guid)args[0]! == id => new SnapshotPart([all[(int)args[1]!]]),
-                _ => new TimeoutException(),
-            };
-        MultiGetResult result = await nodes.Store.ReadManyAsync(
-            new MultiGetRequest(["x", "none", "y"], new ReadOptions(IsStrong: true))
-        );
-        Assert.Equal(all, result.Entries);
-        Assert.Equal(
-            (ReadOutcome.Found, TimeSpan.FromSeconds(1), Forwarding.Request),
-            (result.Read.Outcome, result.Read.Age, result.Read.Forwarding)
-        );
-        Assert.Equal(2, nodes.Calls.Count(static call => call == "p.ReadSnapshotRestAsync"));
-
-        // The snapshot is lost when its node dies.
-        nodes.Update(2, "a");
-        nodes["p"].Answer = static (_, _) => new NodeNotFoundException("gone");
-        Assert.Equal(
-            ReadOutcome.Unavailable,
-            (await nodes.Store.ReadManyAsync(new MultiGetRequest(["x", "none", "y"], new ReadOptions(IsStrong: true))))
-                .Read
-                .Outcome
-        );
     }
 
     [Fact]

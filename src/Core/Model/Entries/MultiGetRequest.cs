@@ -17,6 +17,9 @@ public sealed record MultiGetRequest([property: Id(0)] string[] Keys, [property:
     /// </summary>
     public const int MaxValueBytes = 8 << 20;
 
+    /// <summary>The same limit for a strong read, whose result is one message of the primary.</summary>
+    public const int MaxSnapshotValueBytes = 4 << 20;
+
     // The maximum of Entry.SizeBytes without the value, plus 256 bytes for the longest media type.
     private const int MaxOverheadBytes = Entry.OverheadBytes + (sizeof(char) * KeyRules.MaxBytes) + 256;
 
@@ -65,30 +68,24 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
         return count;
     }
 
+    /// <summary>Creates the result of a successful strong read of <paramref name="keyCount"/> keys.</summary>
+    internal static MultiGetResult OfSnapshot(Entry?[] entries, string name, int keyCount)
+    {
+        var read = new ReadResult(ReadOutcome.Found, Entry: null, name, Forwarding: Forwarding.Request);
+        int? next = entries.Length < keyCount ? entries.Length : null;
+        return new MultiGetResult(read, entries, next);
+    }
+
     /// <summary>Creates the result of a strong read.</summary>
-    /// <param name="reply">The first response of the primary, if there was one.</param>
-    /// <param name="entries">
-    /// The entries of all responses of the primary; <see langword="null"/> if a response is missing.
-    /// </param>
+    /// <param name="reply">The reply of the primary, if there was one.</param>
     /// <param name="name">The name of the process that answers the caller.</param>
     /// <param name="keyCount">The number of requested keys.</param>
-    /// <param name="elapsed">The time since the request was sent.</param>
     /// <param name="availability">Provides the reason if the primary did not answer.</param>
-    internal static MultiGetResult Of(
-        SnapshotReply? reply,
-        IReadOnlyList<Entry?>? entries,
-        string name,
-        int keyCount,
-        TimeSpan elapsed,
-        Availability availability
-    )
+    internal static MultiGetResult Of(SnapshotReply? reply, string name, int keyCount, Availability availability)
     {
-        if (reply?.Status == SnapshotStatus.Read && entries is not null)
+        if (reply?.Status == SnapshotStatus.Read)
         {
-            TimeSpan age = FreshnessTimestamp.AddAges(reply.Age, elapsed);
-            var read = new ReadResult(ReadOutcome.Found, Entry: null, name, Age: age, Forwarding: Forwarding.Request);
-            int? next = entries.Count < keyCount ? entries.Count : null;
-            return new MultiGetResult(read, entries, next);
+            return OfSnapshot(reply.Entries, name, keyCount);
         }
 
         ReadOutcome outcome = reply?.Status == SnapshotStatus.Busy ? ReadOutcome.Busy : ReadOutcome.Unavailable;

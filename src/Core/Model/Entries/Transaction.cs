@@ -63,6 +63,9 @@ public sealed record Transaction(
         + (IdempotencyToken is null ? 0 : 1)
         + (Commands?.Sum(static command => command.KeyCount) ?? 0);
 
+    /// <summary>True if this is a run in which no command may write. Only such runs have no idempotency token.</summary>
+    public bool IsReadOnlyRun => Commands is not null && IdempotencyToken is null;
+
     /// <summary>Creates a write of one key.</summary>
     public static Transaction Of(Write write, IdempotencyToken? token = null) =>
         new([write], Conditions: [], IsSingleKey: true, token);

@@ -3,20 +3,12 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Model.Protocol;
 
 /// <summary>
-/// The calls that must go to one particular node: requests that name the node, and requests that continue its snapshot
-/// or backup. Both nodes and gateways make these calls.
+/// The calls that must go to one particular node: requests that name the node, and requests that continue its
+/// backup. Both nodes and gateways make these calls.
 /// </summary>
 [Alias("diststore.INamedNode")]
 public interface INamedNode
 {
-    /// <summary>
-    /// Returns entries that did not fit into the reply of <see cref="IPeer.ReadSnapshotAsync"/>.
-    /// <paramref name="from"/> is the index of the first entry to return. <paramref name="id"/> is the
-    /// <see cref="SnapshotReply.ContinuationId"/>.
-    /// </summary>
-    [Alias("ReadSnapshotRest"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from);
-
     /// <summary>Starts a backup of this node, if it is an in-sync master.</summary>
     [Alias("StartBackup"), OperatorCall, ResponseTimeout(CallTimeouts.Limit)]
     Task<BackupStart> StartBackupAsync();

@@ -33,22 +33,6 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
     }
 
     /// <summary>
-    /// Finds an entry like <see cref="FindAsync(string)"/>, but never reads the disk. So a result without an entry does
-    /// not prove that the key is missing.
-    /// </summary>
-    public LookupResult FindInMemory(string key)
-    {
-        ReadSource source = roleManager.ReadSource;
-        if (!source.IsFromStore)
-        {
-            return source.Kind == ReadSourceKind.Copies ? copies.Find(key) : default;
-        }
-
-        LogPosition applied = context.Store.State.Applied;
-        return context.Store.TryRead(key, out Entry? entry) ? ToResult(entry, source, applied) : default;
-    }
-
-    /// <summary>
     /// Returns the age of this node's entry without reading the value; <see langword="null"/> if there is no entry.
     /// </summary>
     public async ValueTask<TimeSpan?> FindAgeAsync(string key)

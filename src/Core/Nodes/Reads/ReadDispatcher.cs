@@ -1,3 +1,6 @@
+using Diststore.Core.Nodes.Health;
+using Diststore.Core.Storage;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
@@ -18,13 +21,12 @@ internal sealed class ReadDispatcher(
     ActiveRequests requests,
     LocalLookup localLookup,
     InvalidationPoller poller,
+    ClusterObserver observer,
     ReadPath readPath,
     SnapshotPath snapshotPath,
     MultiGet multiGet
 )
 {
-    private readonly SharedVerification _verification = new(context, roleManager);
-
     private string Name => context.Settings.Name;
 
     /// <summary>Reads one key.</summary>
@@ -56,8 +58,13 @@ internal sealed class ReadDispatcher(
         ArgumentNullException.ThrowIfNull(query);
         if (query.Options.IsStrong && query.Keys.Length > 0)
         {
-            MultiGetResult whenStopped = MultiGetResult.Failed(Unavailable(ActiveRequests.StoppedMessage));
-            return await requests.ServeAsync(() => snapshotPath.ReadAsync(query), whenStopped, cancellationToken);
+            if (TryReadUnderLease(query.Keys) is { } entries)
+            {
+                return MultiGetResult.OfSnapshot(entries, Name, query.Keys.Length);
+            }
+
+            SnapshotReply reply = await snapshotPath.ReadAsync(query.Keys);
+            return MultiGetResult.Of(reply, Name, query.Keys.Length, observer.LatestAvailability);
         }
 
         ReadResult[] results = await GetManyAsync(query, MultiGetRequest.MaxValueBytes, cancellationToken);
@@ -174,45 +181,81 @@ internal sealed class ReadDispatcher(
     private Task<ReadResult[]> FetchMissesAsync(MultiGetRequest query, long maxValueBytes, ReadResult[] results) =>
         multiGet.FillAsync(query, maxValueBytes, () => results, keys => readPath.GetManyAsync(keys, query.Options));
 
-    // The fast path is for the primary, and for an entry that is in memory and has no time to live. The node verifies
-    // that it is still the primary, and then reads the entry without the node's scheduler. All other strong reads go to
-    // ReadPath.
-    private async ValueTask<ReadResult> GetStrongAsync(
-        string key,
-        ReadOptions options,
-        CancellationToken cancellationToken
-    )
+    private ValueTask<ReadResult> GetStrongAsync(string key, ReadOptions options, CancellationToken cancellationToken)
     {
-        requests.Begin();
+        LogPosition applied = context.Store.State.Applied;
+        Guid history = roleManager.ReadSource.History;
+        bool mayReadHere = !options.OnlyIfCached && applied.Sequence >= options.MinSequence;
+        Entry?[]? entries = mayReadHere ? TryReadUnderLease([key]) : null;
+
+        // This read is not forwarded. But every strong read reports Forwarding.Request, which means that the read
+        // demanded more than the default consistency.
+        if (entries is [{ } entry])
+        {
+            return ValueTask.FromResult(
+                new ReadResult(
+                    ReadOutcome.Found,
+                    entry,
+                    Name,
+                    Forwarding: Forwarding.Request,
+                    Origin: options.IncludesOrigin ? new Origin(history, applied) : null,
+                    RemainingTimeToLive: entry.ExpiresAt - context.Time.GetUtcNow()
+                )
+            );
+        }
+
+        if (entries is not null && options.Scope == ReadScope.Replicated)
+        {
+            return ValueTask.FromResult(ReadPath.NotFound(Name, TimeSpan.Zero) with { Forwarding = Forwarding.Request });
+        }
+
+        return new ValueTask<ReadResult>(ForwardAsync(key, options, Forwarding.Request, cancellationToken));
+    }
+
+    // The short way of strong reads: the primary reads its memory on the caller's thread. Returns an element for each
+    // key, which is null if the key does not exist. Returns null if the read must go through the node's scheduler.
+    private Entry?[]? TryReadUnderLease(string[] keys)
+    {
+        if (roleManager.Views.Active is not { } view || !IsReadyPrimaryIn(view) || !roleManager.Lease.IsHeldIn(view))
+        {
+            return null;
+        }
+
+        Entry?[]? entries;
         try
         {
-            MasterView? view = roleManager.Views.Active;
-            bool mayReadHere = !options.OnlyIfCached && IsReadyPrimaryIn(view);
-            if (mayReadHere && await _verification.VerifyPrimaryAsync().WaitAsync(cancellationToken))
-            {
-                LookupResult found = localLookup.FindInMemory(key);
-
-                // The view must be the same before and after the look-up. Otherwise this node may have lost its role
-                // meanwhile, and the value could come from its copies, or from its store as a secondary.
-                bool isUsable = found.RemainingTimeToLive is null && IsReadyPrimaryIn(view);
-                if (isUsable && ToHit(found, options) is { } hit)
-                {
-                    // This read was not forwarded. But every strong read reports Forwarding.Request, which means that
-                    // the read demanded more than the default consistency.
-                    return hit with { Forwarding = Forwarding.Request };
-                }
-            }
-
-            return await ForwardAsync(key, options, Forwarding.Request, cancellationToken);
+            entries = context.Store.TryReadSnapshot(keys);
         }
-        finally
+        catch (StoreFailedException)
         {
-            requests.End();
+            return null; // the node knows of the failure, and the long way reports it to the client
         }
+
+        // The view must be the same before and after the read. Otherwise this node may have lost its role meanwhile,
+        // and its store may be in a sync.
+        if (entries is null || !IsReadyPrimaryIn(view))
+        {
+            return null;
+        }
+
+        DateTimeOffset now = context.Time.GetUtcNow();
+        for (int i = 0; i < entries.Length; i++)
+        {
+            if (entries[i] is { IsTombstone: true })
+            {
+                entries[i] = null;
+            }
+            else if (entries[i]?.HasExpired(now) == true)
+            {
+                return null; // the tombstone of an expired entry must be written first, see PrimaryReads
+            }
+        }
+
+        return entries;
     }
 
     // True if this node serves reads as the primary, and the given view is still the active view.
-    private bool IsReadyPrimaryIn(MasterView? view) =>
+    private bool IsReadyPrimaryIn(MasterView view) =>
         roleManager.ReadSource.Kind == ReadSourceKind.StoreAsPrimary && ReferenceEquals(roleManager.Views.Active, view);
 
     // Continues a read whose look-up has to wait for the disk.

@@ -113,6 +113,10 @@ internal sealed class ReadPath(
         return results;
     }
 
+    /// <summary>The result of the node <paramref name="name"/> for a key that the primary does not have.</summary>
+    public static ReadResult NotFound(string name, TimeSpan age) =>
+        new(ReadOutcome.NotFound, Entry: null, name, "no node has this key", age);
+
     /// <summary>The result for a key that the node <paramref name="name"/> cannot serve by itself.</summary>
     public static ReadResult NotCached(string name, Forwarding reason)
     {
@@ -299,8 +303,7 @@ internal sealed class ReadPath(
         return notFound;
     }
 
-    private ReadResult NotFound(PeerReply fetched) =>
-        new(ReadOutcome.NotFound, Entry: null, Name, "no node has this key", fetched.Age(context.Time));
+    private ReadResult NotFound(PeerReply fetched) => NotFound(Name, fetched.Age(context.Time));
 
     // No copy is kept if the read has the option NoStore, or if the local cache refuses the entry.
     private ReadResult KeepCopyAndReturnFound(PeerReply fetched, ReadOptions options)

@@ -1,91 +1,143 @@
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Nodes.Health;
+using Diststore.Core.Model.Views;
 using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
 /// Handles strong reads of many keys. The entries of such a read are a <em>snapshot</em>: they all come from one state
-/// of the primary. A snapshot that exceeds one message is fetched in <em>parts</em>. Node scheduler only.
+/// of the primary. Concurrent reads of this node's clients share a snapshot, and so a call. Thread-safe.
 /// </summary>
-internal sealed class SnapshotPath(
-    NodeContext context,
-    PrimaryLocator locator,
-    ClusterObserver observer,
-    SnapshotSessions snapshots,
-    ConcurrencyLimiter limiter
-)
+internal sealed class SnapshotPath
 {
-    private string Name => context.Settings.Name;
+    private readonly NodeContext _context;
+    private readonly RoleManager _roleManager;
+    private readonly PrimaryLocator _locator;
+    private readonly ActiveRequests _requests;
+    private readonly ConcurrencyLimiter _limiter;
+    private readonly RequestBatcher<string[], SnapshotReply?> _batcher;
 
-    /// <summary>Reads a snapshot for a client of this node, and fetches all its parts.</summary>
-    public Task<MultiGetResult> ReadAsync(MultiGetRequest query) =>
-        limiter.RunAsync(() => ReadAllPartsAsync(query), () => MultiGetResult.Failed(MultiGet.TooManyWaiting(Name)));
-
-    /// <summary>
-    /// Reads a snapshot for a gateway, and returns the first part. The gateway fetches the remaining parts itself.
-    /// </summary>
-    public async Task<SnapshotReply> BeginAsync(MultiGetRequest query)
-    {
-        SnapshotReply? reply = await AskPrimaryAsync(query, readHere: snapshots.ReadFirstPartAsync);
-        return reply ?? SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name);
-    }
-
-    private async Task<MultiGetResult> ReadAllPartsAsync(MultiGetRequest query)
-    {
-        FreshnessTimestamp sentAt = FreshnessTimestamp.Now(context.Time);
-        context.Instruments.ReadMissed(query.Keys.Length);
-        SnapshotReply? reply = await AskPrimaryAsync(query, readHere: snapshots.ReadAsync);
-        IReadOnlyList<Entry?>? entries = null;
-        if (reply is not null)
-        {
-            entries = await reply.FetchAllEntriesAsync(ReadPartAsync);
-        }
-
-        return MultiGetResult.Of(
-            reply,
-            entries,
-            Name,
-            query.Keys.Length,
-            sentAt.Age(context.Time),
-            observer.LatestAvailability
-        );
-    }
-
-    private Task<SnapshotPart?> ReadPartAsync(string node, Guid id, int from) =>
-        context.CallAsync<SnapshotPart>(
-            node,
-            peer => peer.ReadSnapshotRestAsync(id, from),
-            context.Settings.ReplyTimeout
-        );
-
-    // Uses readHere instead of a call if this node is the primary.
-    private Task<SnapshotReply?> AskPrimaryAsync(
-        MultiGetRequest query,
-        Func<MultiGetRequest, Task<SnapshotReply>> readHere
-    ) => locator.CallPrimaryAsync<SnapshotReply>(view => AskOnceAsync(view.Primary.Name, query, readHere));
-
-    private async Task<PrimaryAttempt<SnapshotReply>> AskOnceAsync(
-        string primary,
-        MultiGetRequest query,
-        Func<MultiGetRequest, Task<SnapshotReply>> readHere
+    public SnapshotPath(
+        NodeContext context,
+        RoleManager roleManager,
+        PrimaryLocator locator,
+        ActiveRequests requests,
+        ConcurrencyLimiter limiter
     )
     {
+        _context = context;
+        _roleManager = roleManager;
+        _locator = locator;
+        _requests = requests;
+        _limiter = limiter;
+        _batcher = new RequestBatcher<string[], SnapshotReply?>(ReadBatchAsync, Busy, locator.Timeout, context.Time);
+    }
+
+    private string Name => _context.Settings.Name;
+
+    private SnapshotReply Busy => SnapshotReply.WithoutEntries(SnapshotStatus.Busy, Name);
+
+    private SnapshotReply Unknown => SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name);
+
+    /// <summary>Reads the keys from the primary, which may be this node.</summary>
+    public async ValueTask<SnapshotReply> ReadAsync(string[] keys)
+    {
+        _context.Instruments.ReadMissed(keys.Length);
+        SnapshotReply? shared = await _batcher.SendAsync(keys);
+        return shared ?? await AskPrimaryAsync(keys);
+    }
+
+    /// <summary>Reads the keys if this node is the primary. Node scheduler only.</summary>
+    public Task<SnapshotReply> ReadAsPrimaryAsync(MultiGetRequest query)
+    {
+        if (_roleManager.Primary is { } primary)
+        {
+            return primary.Reads.ReadSnapshotAsync(query);
+        }
+
+        return Task.FromResult(Unknown with { View = _roleManager.Views.Newest });
+    }
+
+    // Returns a reply for each read; null if the read needs a call of its own.
+    private async Task<SnapshotReply?[]> ReadBatchAsync(string[][] reads)
+    {
+        var calls = new List<Task<SnapshotReply?[]>>();
+        int first = 0;
+        int keyCount = 0;
+        for (int i = 0; i < reads.Length; i++)
+        {
+            if (keyCount + reads[i].Length > MultiGetRequest.MaxKeys && i > first)
+            {
+                calls.Add(ReadInOneCallAsync(reads[first..i]));
+                first = i;
+                keyCount = 0;
+            }
+
+            keyCount += reads[i].Length;
+        }
+
+        calls.Add(ReadInOneCallAsync(reads[first..]));
+        var replies = new List<SnapshotReply?>(reads.Length);
+        foreach (Task<SnapshotReply?[]> call in calls)
+        {
+            replies.AddRange(await call);
+        }
+
+        return [.. replies];
+    }
+
+    private async Task<SnapshotReply?[]> ReadInOneCallAsync(string[][] reads)
+    {
+        SnapshotReply shared = await AskPrimaryAsync([.. reads.SelectMany(static keys => keys)]);
+        var replies = new SnapshotReply?[reads.Length];
+        if (reads.Length == 1 || shared.Status is SnapshotStatus.Unknown or SnapshotStatus.Busy)
+        {
+            Array.Fill(replies, shared);
+            return replies;
+        }
+
+        // The keys of one read can fill the reply, or be expired. The reads that are left without their entries then
+        // make calls of their own.
+        int start = 0;
+        for (int i = 0; i < reads.Length && start + reads[i].Length <= shared.Entries.Length; i++)
+        {
+            int end = start + reads[i].Length;
+            replies[i] = shared with { Entries = shared.Entries[start..end] };
+            start = end;
+        }
+
+        return replies;
+    }
+
+    private Task<SnapshotReply> AskPrimaryAsync(string[] keys)
+    {
+        var query = new MultiGetRequest(keys);
+        return _requests.ServeAsync(
+            () => _limiter.RunAsync(AskUntilAnsweredAsync, () => Busy),
+            whenStopped: Unknown,
+            CancellationToken.None
+        );
+
+        async Task<SnapshotReply> AskUntilAnsweredAsync()
+        {
+            SnapshotReply? reply = await _locator.CallPrimaryAsync<SnapshotReply>(view => AskOnceAsync(view, query));
+            return reply ?? Unknown;
+        }
+    }
+
+    private async Task<PrimaryAttempt<SnapshotReply>> AskOnceAsync(MasterView view, MultiGetRequest query)
+    {
+        string primary = view.Primary.Name;
         SnapshotReply? reply;
         if (primary == Name)
         {
-            reply = await WithTimeoutAsync(readHere(query));
+            reply = await WithTimeoutAsync(ReadAsPrimaryAsync(query));
         }
         else
         {
-            reply = await context.CallAsync<SnapshotReply>(
-                primary,
-                peer => peer.ReadSnapshotAsync(query),
-                locator.Timeout
-            );
+            reply = await _context.CallAsync(primary, peer => peer.ReadSnapshotAsync(query), _locator.Timeout);
         }
 
         if (reply is null || reply.Status == SnapshotStatus.Unknown)
@@ -100,7 +152,7 @@ internal sealed class SnapshotPath(
     {
         try
         {
-            return await read.WaitAsync(locator.Timeout, context.Time, context.Stopping);
+            return await read.WaitAsync(_locator.Timeout, _context.Time, _context.Stopping);
         }
         catch (TimeoutException)
         {

@@ -1,3 +1,4 @@
+using Diststore.Core.Model;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -73,6 +74,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     {
         StoreState state = context.Store.State;
         var request = new ReplicateRequest(view, peer, batch, state.Applied, state.AppliedDigest);
+        FreshnessTimestamp sentAt = FreshnessTimestamp.Now(context.Time);
         ReplicateReply? reply = await context.CallAsync(
             peer.Name,
             (ITransport transport) => transport.ReplicateAsync(peer.Name, request),
@@ -87,7 +89,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
         {
             _commitKnownToPeer = request.Commit.Sequence;
             AcknowledgedSequence = Math.Max(AcknowledgedSequence, persisted.Sequence);
-            owner.OnProgress();
+            owner.OnProgress(sentAt);
             return;
         }
 

@@ -51,7 +51,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
             bool isCurrent;
             if (query.IsStrong)
             {
-                isCurrent = primary.IsReady && await primary.Verifier.VerifyAsync();
+                isCurrent = await primary.Verifier.VerifyForReadAsync();
             }
             else
             {

@@ -1,3 +1,5 @@
+using Diststore.Core.Storage;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
@@ -13,6 +15,21 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
     // reads again.
     internal const int MaxFetchRounds = 3;
 
+    /// <summary>Limits the snapshots that are read at the same time. Each needs memory for its entries.</summary>
+    internal const int MaxSnapshots = 16;
+
+    // Limits the reads that wait because of MaxSnapshots, each for at most one reply timeout.
+    private const int MaxWaitingSnapshots = 1024;
+
+    private readonly ConcurrencyLimiter _snapshotLimiter = new(
+        MaxSnapshots,
+        MaxWaitingSnapshots,
+        context.Settings.ReplyTimeout,
+        context.Time
+    );
+
+    private string Name => context.Settings.Name;
+
     /// <summary>
     /// Returns a reply for each key, with the key's entry or with "not found". A reply that does not fit into the
     /// message is <see langword="null"/>. All replies have the status <see cref="FetchStatus.Unknown"/> if this node
@@ -22,21 +39,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
     {
         for (int round = 0; round < MaxFetchRounds; round++)
         {
-            // If a reader has seen a sequence that this node has not applied, another node may be the primary by now.
-            bool needsVerification = requests.Any(request =>
-                request.IsStrong || context.Store.State.Applied.Sequence < request.MinSequence
-            );
-            bool isCurrent;
-            if (needsVerification)
-            {
-                isCurrent = primary.IsReady && await primary.Verifier.VerifyAsync();
-            }
-            else
-            {
-                isCurrent = await primary.Verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
-            }
-
-            if (!isCurrent)
+            if (!await IsCurrentForAsync(requests))
             {
                 break;
             }
@@ -80,28 +83,56 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
     /// Verifies that this node is the primary, and then reads many keys from one snapshot of the store. Expiry is
     /// judged at one time for all keys. If entries have expired, writes their tombstones and reads again.
     /// </summary>
-    public async Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query)
+    public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query) =>
+        _snapshotLimiter.RunAsync(
+            () => ReadSnapshotInRoundsAsync(query),
+            () => SnapshotReply.WithoutEntries(SnapshotStatus.Busy, Name)
+        );
+
+    private async ValueTask<bool> IsCurrentForAsync(FetchRequest[] requests)
     {
-        string nodeName = context.Settings.Name;
+        // If a reader has seen a sequence that this node has not applied, another node may be the primary by now.
+        bool needsVerification = requests.Any(request =>
+            request.IsStrong || context.Store.State.Applied.Sequence < request.MinSequence
+        );
+        if (!needsVerification)
+        {
+            return await primary.Verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
+        }
+
+        // The list of the nodes with local-only entries is valid for a limited age. A lease does not lower the age.
+        if (requests.Any(static request => request.IncludesLocalHolders))
+        {
+            return primary.IsReady && await primary.Verifier.VerifyAsync();
+        }
+
+        return await primary.Verifier.VerifyForReadAsync();
+    }
+
+    private async Task<SnapshotReply> ReadSnapshotInRoundsAsync(MultiGetRequest query)
+    {
         for (int round = 0; round < MaxFetchRounds; round++)
         {
-            if (!primary.IsReady || !await primary.Verifier.VerifyAsync() || primary.HasEnded)
+            if (!await primary.Verifier.VerifyForReadAsync() || primary.HasEnded)
             {
-                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, nodeName, primary.NewestView);
+                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name, primary.NewestView);
             }
 
-            ReadSource source = roleManager.ReadSource;
-            ManyEntries read = await context.Store.ReadSnapshotAsync(
-                query.Keys,
-                query.EntryBytesFor(MultiGetRequest.MaxValueBytes)
-            );
+            IReadOnlyList<Entry?>? stored = context.Store.TryReadSnapshot(query.Keys);
+            if (stored is null)
+            {
+                long maxBytes = query.EntryBytesFor(MultiGetRequest.MaxSnapshotValueBytes);
+                ManyEntries read = await context.Store.ReadSnapshotAsync(query.Keys, maxBytes);
+                stored = read.Entries;
+            }
+
             if (primary.HasEnded)
             {
-                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, nodeName, primary.NewestView);
+                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name, primary.NewestView);
             }
 
             DateTimeOffset now = context.Time.GetUtcNow();
-            Entry?[] entries = [.. read.Entries.Select(static entry => entry is { IsTombstone: false } ? entry : null)];
+            Entry?[] entries = [.. stored.Select(static entry => entry is { IsTombstone: false } ? entry : null)];
             EntryHead[] expired =
             [
                 .. entries
@@ -112,20 +143,14 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             ];
             if (expired.Length == 0)
             {
-                int fitting = MultiGetResult.CountThatFit(entries, MultiGetRequest.MaxValueBytes);
-                return new SnapshotReply(
-                    SnapshotStatus.Read,
-                    entries[..fitting],
-                    fitting,
-                    nodeName,
-                    Age: source.Age(context.Time)
-                );
+                int fitting = MultiGetResult.CountThatFit(entries, MultiGetRequest.MaxSnapshotValueBytes);
+                return new SnapshotReply(SnapshotStatus.Read, entries[..fitting], Name);
             }
 
             await primary.Expiry.ExpireAsync(expired);
         }
 
-        return SnapshotReply.WithoutEntries(SnapshotStatus.WritesPending, nodeName);
+        return SnapshotReply.WithoutEntries(SnapshotStatus.WritesPending, Name);
     }
 
     private async ValueTask<IReadOnlyList<Entry?>> ReadAsync(FetchRequest[] requests)
@@ -142,12 +167,14 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
 
     private FetchReply Reply(FetchRequest request, Entry? entry, in ReadState state)
     {
+        // A strong read was verified after it had arrived.
+        TimeSpan age = request.IsStrong && !request.IncludesLocalHolders ? TimeSpan.Zero : state.Age;
         if (entry is null || entry.IsTombstone || state.HasExpired(entry))
         {
             return new FetchReply(
                 FetchStatus.NotFound,
                 CompleteThrough: state.Applied,
-                Age: state.Age,
+                Age: age,
                 LocalHolders: request.IncludesLocalHolders ? primary.Invalidations.GetLocalHolders() : null
             );
         }
@@ -157,7 +184,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             entry,
             RemainingTimeToLive: entry.ExpiresAt - state.Now,
             CompleteThrough: state.Applied,
-            Age: state.Age,
+            Age: age,
             History: state.History
         );
     }

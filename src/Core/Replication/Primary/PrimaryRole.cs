@@ -31,7 +31,7 @@ internal sealed class PrimaryRole
         _onApplied = onApplied;
         View = view;
         Log = new LogTail(context.Store.State);
-        Writes = new WriteLoop(context, this, OnApplied);
+        Writes = new WriteLoop(context, this, roleManager.Lease, OnApplied);
         OtherMaster = new ReplicaProgress(context, roleManager, this);
         Verifier = new PrimaryVerifier(context, roleManager, this);
         Expiry = new ExpirySweep(context, this);
@@ -89,7 +89,8 @@ internal sealed class PrimaryRole
     public bool HasEnded { get; private set; }
 
     /// <summary>
-    /// True if all batches of earlier primaries are applied. Only then may this node answer as the primary.
+    /// True if the leases of earlier primaries have ended, and all their batches are applied. Only then may this node
+    /// answer as the primary.
     /// </summary>
     public bool IsReady { get; private set; }
 

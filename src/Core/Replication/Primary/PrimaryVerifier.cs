@@ -51,6 +51,20 @@ internal sealed class PrimaryVerifier
     }
 
     /// <summary>
+    /// Returns whether this node is ready, and was still the primary at some moment after this call. Asks the required
+    /// acknowledger only if the lease has ended. Only reads may rest on the result.
+    /// </summary>
+    public async ValueTask<bool> VerifyForReadAsync()
+    {
+        if (!_primary.IsReady)
+        {
+            return false;
+        }
+
+        return _roleManager.Lease.IsHeldIn(_primary.View) || await VerifyAsync();
+    }
+
+    /// <summary>
     /// Returns whether this node was still the primary at most <paramref name="maxAge"/> ago, and has applied all
     /// writes that were acknowledged before that moment. Verifies again if the last verification is older than
     /// <paramref name="maxAge"/>.
@@ -91,12 +105,15 @@ internal sealed class PrimaryVerifier
             return false;
         }
 
+        // No other node can replace a primary that is alone, so its data stays current until another master joins.
+        bool isAlone = _primary.OtherMaster.RequiredAcknowledger is null;
+        FreshnessTimestamp primaryAsOf = isAlone ? FreshnessTimestamp.Always : askedAt;
+        _roleManager.Lease.Extend(view, primaryAsOf);
+
         // Until the primary is ready, it may not have applied all acknowledged writes of earlier primaries.
         if (_primary.IsReady)
         {
-            // No other node can replace a primary that is alone, so its data stays current until another master joins.
-            bool isAlone = _primary.OtherMaster.RequiredAcknowledger is null;
-            _roleManager.SetFreshAsOf(isAlone ? FreshnessTimestamp.Always : askedAt);
+            _roleManager.SetFreshAsOf(primaryAsOf);
         }
 
         return true;

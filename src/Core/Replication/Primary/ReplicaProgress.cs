@@ -1,3 +1,4 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -228,9 +229,10 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     /// <summary>True if the link is still the one in use, and the primary role has not ended.</summary>
     public bool IsCurrent(PeerLink link) => !primary.HasEnded && link == _link;
 
-    /// <summary>Records that the other master has persisted more.</summary>
-    public void OnProgress()
+    /// <summary>Records that the other master has accepted the message that was sent at that time.</summary>
+    public void OnProgress(FreshnessTimestamp sentAt)
     {
+        roleManager.Lease.Extend(View, sentAt);
         primary.Writes.Wake();
         AdmitIfCaughtUp();
     }
@@ -306,6 +308,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         }
 
         State = next;
+        roleManager.Lease.End();
         if (next is ReplicaState.None or ReplicaState.Syncing)
         {
             _link = null;

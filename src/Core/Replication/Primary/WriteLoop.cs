@@ -15,8 +15,9 @@ namespace Diststore.Core.Replication.Primary;
 /// </summary>
 /// <param name="context">The node's services.</param>
 /// <param name="primary">The primary role, which says whether the loop may order and acknowledge writes.</param>
+/// <param name="lease">The node's lease.</param>
 /// <param name="onApplied">Called with each applied batch, before the batch's writes are acknowledged.</param>
-internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action<Batch> onApplied)
+internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLease lease, Action<Batch> onApplied)
 {
     // The maximum number of idempotency records in the store, including those that have expired and are not purged yet.
     // Short-lived records do not count: they have a limit of their own, NodeSettings.ShortIdempotencyMaxBytes.
@@ -154,6 +155,13 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     /// </summary>
     public async Task RunAsync()
     {
+        // A former primary may still answer reads, and would not show the batches that this node applies.
+        await lease.WaitUntilGrantsHaveEndedAsync();
+        if (primary.HasEnded)
+        {
+            return;
+        }
+
         foreach (Batch batch in context.Store.State.Pending)
         {
             _inFlight = new InFlightBatch(Writes: [], context.Time.GetTimestamp());
@@ -342,7 +350,8 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
 
     private async Task VerifyAndAnswerAsync(List<WaitingWrite> writes)
     {
-        if (await primary.Verifier.VerifyAsync())
+        bool mayUseLease = writes.TrueForAll(static write => write.Transaction.IsReadOnlyRun);
+        if ((mayUseLease && lease.IsHeldIn(primary.View)) || await primary.Verifier.VerifyAsync())
         {
             AnswerIfAcknowledgeable(writes);
         }

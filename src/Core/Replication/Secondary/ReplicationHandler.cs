@@ -116,7 +116,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     }
 
     // Adopts the primary's view if it is newer. Returns true if the request is addressed to this incarnation, and the
-    // primary's view is the newest that this node knows.
+    // primary's view is the newest that this node knows. The primary then has a lease.
     private async Task<bool> AdoptAndCheckAsync(MasterView view, MasterId addressee)
     {
         if (addressee != context.Self)
@@ -125,7 +125,13 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         }
 
         await roleManager.Views.AdoptAndWaitAsync(view);
-        return roleManager.Views.IsActiveAndNewest(view.Epoch);
+        if (!roleManager.Views.IsActiveAndNewest(view.Epoch))
+        {
+            return false;
+        }
+
+        roleManager.Lease.Grant();
+        return true;
     }
 
     private bool AcceptsBatches() =>

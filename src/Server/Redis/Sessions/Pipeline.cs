@@ -156,14 +156,13 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             return new ValueTask(SendRunAsync(maxCommands: int.MaxValue));
         }
 
-        // A strong read costs a call to the primary, so the following reads share that call.
-        bool mayBeBatched = first.IsStrong && _steps.Count > 1;
-        if (first.Info!.Name == "get" && !mayBeBatched)
+        // A lone GET of a copy can use the who-has query. Strong reads share their calls to the primary instead.
+        if (first.Info!.Name == "get" && !first.IsStrong)
         {
-            return ExecuteGetAsync(command.Keys[0], first.IsStrong);
+            return ExecuteGetAsync(command.Keys[0]);
         }
 
-        return new ValueTask(ExecuteReadsAsync(first.IsStrong));
+        return ExecuteReadsAsync(first.IsStrong);
     }
 
     private async Task ExecuteWorkAsync(Step step)
@@ -197,9 +196,9 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         await client.YieldAsync();
     }
 
-    private async ValueTask ExecuteGetAsync(string key, bool isStrong)
+    private async ValueTask ExecuteGetAsync(string key)
     {
-        ReadResult read = await backend.GetAsync(key, isStrong);
+        ReadResult read = await backend.GetAsync(key, isStrong: false);
         if (MultiGetResult.IsKnown(read))
         {
             FinishGet(read.Entry, isForwarded: read.Forwarding != Forwarding.None);
@@ -213,7 +212,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
 
     // Reads the keys of consecutive read commands in one call, so strong reads see one state. With concurrent calls, a
     // later command could see an older state than an earlier one.
-    private async Task ExecuteReadsAsync(bool isStrong)
+    private async ValueTask ExecuteReadsAsync(bool isStrong)
     {
         var keys = new List<string>();
         foreach (Step step in _steps)

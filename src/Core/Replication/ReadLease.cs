@@ -1,0 +1,112 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Replication;
+
+/// <summary>
+/// Both sides of the lease that lets the primary answer strong reads without asking the other master, as in PacificA
+/// (Lin et al. 2008, section 2.3). The required acknowledger grants the lease whenever it confirms the primary's epoch.
+/// If the acknowledger becomes the primary itself, it first waits until the lease has ended. Only reads rest on the
+/// lease. Node scheduler only, except for members that are marked as thread-safe.
+/// </summary>
+/// <remarks>
+/// The lease assumes that the rates of two clocks differ by less than a fifth, and that no machine's clock stands
+/// still while other machines run.
+/// </remarks>
+internal sealed class ReadLease
+{
+    /// <summary>The duration at the primary, from the moment at which it sent the confirmed message.</summary>
+    public static readonly TimeSpan Duration = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>The duration at the acknowledger, from its confirmation. The margin is for the clocks' rates.</summary>
+    public static readonly TimeSpan DurationAtAcknowledger = TimeSpan.FromMilliseconds(250);
+
+    private readonly NodeContext _context;
+    private readonly RoleManager _roleManager;
+    private volatile Term? _term; // null while this node holds no lease
+    private int _isRenewing; // 1 while a renewal is under way; interlocked
+    private FreshnessTimestamp _lastGrantedAt;
+
+    public ReadLease(NodeContext context, RoleManager roleManager)
+    {
+        _context = context;
+        _roleManager = roleManager;
+
+        // This node may have granted a lease just before it restarted. A node persists a view before it acts in that
+        // view, so a store without a view has granted none.
+        bool mayHaveGranted = context.Store.State.View is not null;
+        _lastGrantedAt = mayHaveGranted ? FreshnessTimestamp.Now(context.Time) : FreshnessTimestamp.Never;
+    }
+
+    /// <summary>Records that this node confirms the primary's epoch. Call it in the step that checks the epoch.</summary>
+    public void Grant() => _lastGrantedAt = FreshnessTimestamp.Now(_context.Time);
+
+    /// <summary>Waits until no former primary can hold a lease that this node has granted.</summary>
+    public async Task WaitUntilGrantsHaveEndedAsync()
+    {
+        // A timer can fire early, so the clock decides.
+        TimeSpan age = _lastGrantedAt.Age(_context.Time);
+        while (age < DurationAtAcknowledger)
+        {
+            TimeSpan left = DurationAtAcknowledger - age;
+            await _context.Delay(left + TimeSpan.FromMilliseconds(1));
+            age = _lastGrantedAt.Age(_context.Time);
+        }
+    }
+
+    /// <summary>Records that the required acknowledger has confirmed a message of this primary.</summary>
+    /// <param name="view">The view in the message.</param>
+    /// <param name="sentAt">
+    /// The time at which the message was sent; <see cref="FreshnessTimestamp.Always"/> if there is no required
+    /// acknowledger.
+    /// </param>
+    public void Extend(MasterView view, FreshnessTimestamp sentAt)
+    {
+        if (_term is not { } term || sentAt.IsLaterThan(term.Start))
+        {
+            _term = new Term(view, sentAt);
+        }
+    }
+
+    /// <summary>Ends the lease of this primary, because its view or its required acknowledger changes.</summary>
+    public void End() => _term = null;
+
+    /// <summary>
+    /// Returns true if no other node can be a ready primary now. Call it after the read has arrived. Begins to renew
+    /// the lease if half of it is over, so a primary without reads sends nothing for it. Thread-safe.
+    /// </summary>
+    public bool IsHeldIn(MasterView view)
+    {
+        if (_term is not { } term || !ReferenceEquals(term.View, view) || !_roleManager.Views.IsNewest(view))
+        {
+            return false;
+        }
+
+        TimeSpan age = term.Start.Age(_context.Time);
+        if (age >= Duration)
+        {
+            return false;
+        }
+
+        if (age >= Duration / 2 && Interlocked.Exchange(ref _isRenewing, 1) == 0)
+        {
+            _context.RunInBackground(_context.OnSchedulerAsync(RenewAsync));
+        }
+
+        return true;
+    }
+
+    private async Task<bool> RenewAsync()
+    {
+        try
+        {
+            return _roleManager.Primary is { } primary && await primary.Verifier.VerifyAsync();
+        }
+        finally
+        {
+            Volatile.Write(ref _isRenewing, 0);
+        }
+    }
+
+    private sealed record Term(MasterView View, FreshnessTimestamp Start);
+}
