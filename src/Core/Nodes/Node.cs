@@ -451,28 +451,6 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) =>
         _context.OnSchedulerAsync(() => _roleManager.Replication.ReplicateAsync(request));
 
-    /// <summary>
-    /// Handles a batch of the primary, and calls <paramref name="reply"/> with the result on the node's scheduler. This
-    /// overload saves the change of threads that awaiting the result would cost.
-    /// </summary>
-    public Task ReplicateAsync(ReplicateRequest request, Action<ReplicateReply> reply) =>
-        _context.OnSchedulerAsync(async () =>
-        {
-            reply(await _roleManager.Replication.ReplicateAsync(request));
-            return true;
-        });
-
-    /// <summary>
-    /// Checks whether the primary's epoch still stands, and calls <paramref name="reply"/> with the result on the
-    /// node's scheduler. This overload saves the change of threads that awaiting the result would cost.
-    /// </summary>
-    public Task ConfirmEpochAsync(ConfirmRequest request, Action<MasterReply> reply) =>
-        _context.OnSchedulerAsync(async () =>
-        {
-            reply(await _roleManager.Replication.ConfirmAsync(request));
-            return true;
-        });
-
     /// <inheritdoc/>
     public Task<ReplicateReply> AlignAsync(AlignRequest request) =>
         _context.OnSchedulerAsync(() => _roleManager.Replication.AlignAsync(request));

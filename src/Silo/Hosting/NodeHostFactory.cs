@@ -10,7 +10,6 @@ using Diststore.Grains.Hosting;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Http;
-using Diststore.Silo.Masters;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Multicast;
 using Diststore.Silo.Settings;
@@ -138,10 +137,9 @@ internal static class NodeHostFactory
             );
         }
 
-        PeerIdentity? identity = null;
         if (settings.HasClusterKey)
         {
-            identity = ClusterKey.IdentityOf(settings.ClusterKeys[0], PeerRole.Node, settings.Node.Name);
+            PeerIdentity identity = ClusterKey.IdentityOf(settings.ClusterKeys[0], PeerRole.Node, settings.Node.Name);
             GuardPorts(silo.Services, settings, identity);
         }
 
@@ -156,8 +154,6 @@ internal static class NodeHostFactory
             silo.AddRequestTracing();
         }
 
-        AddMasterTransport(silo.Services, identity);
-        InlineSockets.AddTo(silo.Services);
         silo.Services.AddSingleton(store);
         silo.Services.AddSingleton<NodeFailureHandler>(fault.Report);
         silo.Services.Replace(ServiceDescriptor.Singleton<IFatalErrorHandler>(fault));
@@ -167,21 +163,6 @@ internal static class NodeHostFactory
             ServiceDescriptor.Singleton<ILocalSiloDetails>(static provider => provider.GetRequiredService<LocalSilo>())
         );
         silo.Services.AddHostedService<MembershipTableRepair>();
-    }
-
-    private static void AddMasterTransport(IServiceCollection services, PeerIdentity? identity)
-    {
-        services.Replace(ServiceDescriptor.Singleton<ITransport>(CreateTransport));
-        services.AddOptions<SiloConnectionOptions>().Configure<IServiceProvider>(AcceptMasters);
-
-        MasterTransport CreateTransport(IServiceProvider provider)
-        {
-            TimeSpan replyTimeout = provider.GetRequiredService<HostedNodeSettings>().Node.ReplyTimeout;
-            return new MasterTransport(provider, identity, replyTimeout);
-        }
-
-        static void AcceptMasters(SiloConnectionOptions connections, IServiceProvider provider) =>
-            connections.ConfigureSiloInboundConnection(connection => MasterTransport.Accept(connection, provider));
     }
 
     // Requires the handshake with the cluster key on all connections of the silo, to and from silos and gateways.

@@ -23,17 +23,6 @@ public interface ITransport
     /// </summary>
     IPeer PeerThrough(string relay, string node);
 
-    /// <summary>
-    /// Calls <see cref="IPeer.ReplicateAsync"/> of the other master. Each write waits for this call. So the transport
-    /// has this separate method, which it can override to use a faster connection.
-    /// </summary>
-    Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request) =>
-        Peer(master).ReplicateAsync(request);
-
-    /// <summary>Calls <see cref="IPeer.ConfirmEpochAsync"/> of the other master. Strong reads wait for this.</summary>
-    Task<MasterReply> ConfirmEpochAsync(string master, ConfirmRequest request) =>
-        Peer(master).ConfirmEpochAsync(request);
-
     /// <summary>Sends a datagram to all other nodes, by multicast or one by one. It may be lost.</summary>
     void Multicast(ReadOnlySpan<byte> datagram);
 

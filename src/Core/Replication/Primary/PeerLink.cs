@@ -77,7 +77,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
         FreshnessTimestamp sentAt = FreshnessTimestamp.Now(context.Time);
         ReplicateReply? reply = await context.CallAsync(
             peer.Name,
-            (ITransport transport) => transport.ReplicateAsync(peer.Name, request),
+            transport => transport.Peer(peer.Name).ReplicateAsync(request),
             context.Settings.ReplyTimeout
         );
         if (!owner.IsCurrent(this))

@@ -105,7 +105,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         var request = new ConfirmRequest(view, peer);
         MasterReply? reply = await context.CallAsync(
             peer.Name,
-            (ITransport transport) => transport.ConfirmEpochAsync(peer.Name, request),
+            transport => transport.Peer(peer.Name).ConfirmEpochAsync(request),
             context.Settings.ReplyTimeout
         );
         if (reply is { Granted: true })
