@@ -203,8 +203,16 @@ internal sealed class GatewayRequests(int maxValueBytes)
             return false;
         }
 
+        if (run.RunLengths is { } lengths && !AreValidRunLengths(lengths, commands.Length))
+        {
+            return false;
+        }
+
         return commands.All(IsValidWithParts) && run.KeyCount <= Command.MaxKeys + Transaction.MaxConditions;
     }
+
+    private static bool AreValidRunLengths(int[] lengths, int commandCount) =>
+        lengths.All(static length => length > 0) && lengths.Sum(static length => (long)length) == commandCount;
 
     // The parts of a command are the commands of a Redis transaction (MULTI). A part may not have parts of its own.
     private bool IsValidWithParts(Command command)

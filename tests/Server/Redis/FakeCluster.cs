@@ -57,7 +57,8 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
             command,
             new KeySpace(states, Backend.Time.GetUtcNow(), Command.MaxBytes)
         );
-        return new WriteResult(WriteOutcome.Done, default, "", Run: new RunResult([reply], []));
+        KeyVersion[] versions = [.. command.AllKeys.Select(static key => new KeyVersion(key, LogPosition.Zero))];
+        return new WriteResult(WriteOutcome.Done, default, "", Run: new RunResult([reply], versions));
     }
 
     /// <summary>Opens a link, whose first poll never ends.</summary>

@@ -45,36 +45,73 @@ public sealed record Command(
     public const int ArgumentOverheadBytes = 32;
 
     /// <summary>The approximate memory of this command and of an entry for each key, in bytes.</summary>
-    public int SizeBytes =>
-        Arguments.Sum(static argument => ArgumentOverheadBytes + argument.Length)
-        + Keys.Sum(static key => Entry.OverheadBytes + (sizeof(char) * key.Length))
-        + (Parts?.Sum(static part => part.SizeBytes) ?? 0);
+    public int SizeBytes
+    {
+        get
+        {
+            int bytes = SizeOf(Parts);
+            foreach (byte[] argument in Arguments)
+            {
+                bytes += ArgumentOverheadBytes + argument.Length;
+            }
+
+            foreach (string key in Keys)
+            {
+                bytes += Entry.OverheadBytes + (sizeof(char) * key.Length);
+            }
+
+            return bytes;
+        }
+    }
 
     /// <summary>The number of <see cref="AllKeys"/>.</summary>
-    public int KeyCount => Keys.Length + (Parts?.Sum(static part => part.Keys.Length) ?? 0);
+    public int KeyCount => Keys.Length + CountKeys(Parts);
 
     /// <summary>The keys, including those of the parts. A key can occur several times.</summary>
-    public IEnumerable<string> AllKeys =>
-        Parts is null ? Keys : Keys.Concat(Parts.SelectMany(static part => part.Keys));
+    public string[] AllKeys => Parts is null ? Keys : [.. Keys, .. Parts.SelectMany(static part => part.Keys)];
 
     /// <summary>The keys whose values are needed, including those of the parts.</summary>
-    public IEnumerable<string> ValueKeys
+    public string[] ValueKeys
     {
         get
         {
             if (Parts is not null)
             {
-                return Parts.SelectMany(static part => part.ValueKeys);
+                return [.. Parts.SelectMany(static part => part.ValueKeys)];
             }
 
             return ReadsValues ? Keys : [];
         }
     }
+
+    /// <summary>Returns the sum of the commands' <see cref="SizeBytes"/>.</summary>
+    public static int SizeOf(ReadOnlySpan<Command> commands)
+    {
+        int bytes = 0;
+        foreach (Command command in commands)
+        {
+            bytes += command.SizeBytes;
+        }
+
+        return bytes;
+    }
+
+    /// <summary>Returns the sum of the commands' <see cref="KeyCount"/>.</summary>
+    public static int CountKeys(ReadOnlySpan<Command> commands)
+    {
+        int count = 0;
+        foreach (Command command in commands)
+        {
+            count += command.KeyCount;
+        }
+
+        return count;
+    }
 }
 
 /// <summary>The result of a run of commands.</summary>
 /// <param name="Replies">
-/// The replies to the first commands, at least one. The remaining commands were not evaluated, because the batch was
+/// The replies to the first commands; at least one, unless the run was withdrawn. The remaining commands were not evaluated, because the batch was
 /// full. A reply is <see langword="null"/> if the run was repeated, and the reply was too long for the idempotency
 /// record of the earlier attempt.
 /// </param>

@@ -21,6 +21,13 @@ namespace Diststore.Core.Model.Entries;
 /// True if an earlier attempt may still be on its way. The primary then writes an idempotency record even if this
 /// attempt changes nothing. Otherwise the earlier attempt could arrive later, and succeed.
 /// </param>
+/// <param name="RunLengths">
+/// If <paramref name="Commands"/> has the runs of several connections, the number of commands in each; otherwise null.
+/// </param>
+/// <param name="IsWithdrawn">
+/// True if the primary must evaluate no command. It returns the replies of an earlier attempt, if there was one.
+/// Otherwise it returns no replies, and its idempotency record stops the attempts that arrive later.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.transaction")]
 public sealed record Transaction(
     [property: Id(0)] Write[] Operations,
@@ -29,7 +36,9 @@ public sealed record Transaction(
     [property: Id(3)] IdempotencyToken? IdempotencyToken = null,
     [property: Id(4)] long MaxBytes = long.MaxValue,
     [property: Id(5)] Command[]? Commands = null,
-    [property: Id(6)] bool IsRepeat = false
+    [property: Id(6)] bool IsRepeat = false,
+    [property: Id(7)] int[]? RunLengths = null,
+    [property: Id(8)] bool IsWithdrawn = false
 )
 {
     /// <summary>The maximum number of operations.</summary>
@@ -51,7 +60,7 @@ public sealed record Transaction(
     public int SizeBytes =>
         Operations.Sum(static operation => operation.SizeBytes)
         + Conditions.Sum(SizeOf)
-        + (Commands?.Sum(static command => command.SizeBytes) ?? 0);
+        + Command.SizeOf(Commands);
 
     /// <summary>
     /// The number of keys that the primary must read to evaluate this transaction, including the key of the idempotency
@@ -61,7 +70,7 @@ public sealed record Transaction(
         Operations.Length
         + Conditions.Length
         + (IdempotencyToken is null ? 0 : 1)
-        + (Commands?.Sum(static command => command.KeyCount) ?? 0);
+        + Command.CountKeys(Commands);
 
     /// <summary>True if this is a run in which no command may write. Only such runs have no idempotency token.</summary>
     public bool IsReadOnlyRun => Commands is not null && IdempotencyToken is null;

@@ -15,7 +15,8 @@ internal static class IdempotencyRecord
     private const byte NormalFormat = 1;
     private const byte ShortLivedFormat = 2;
     private const byte RunFormat = 3;
-    private const int MaxRepliesBytes = 4 << 10;
+    private const int MaxRepliesBytes = 4 << 10; // for the replies of one run
+    private const ushort OmittedReply = ushort.MaxValue; // stored in place of the length of a reply
     private const int FingerprintBytes = 32;
     private const int PositionBytes = 16;
 
@@ -115,31 +116,33 @@ internal static class IdempotencyRecord
     }
 
     /// <summary>
-    /// Encodes the record of a run of commands: the number of replies, then the length and content of each reply. The
-    /// replies are omitted if they exceed 4 KiB together, or if <paramref name="keepsReplies"/> is false. The record
-    /// needs no fingerprint: the idempotency key of a run is random, so no other request has the same idempotency key.
+    /// Encodes the record of runs of commands: the number of replies, then the length and content of each reply. The
+    /// replies of a run are omitted if they exceed 4 KiB together. The record needs no fingerprint: the idempotency key
+    /// is random, so no other request has the same one.
     /// </summary>
-    public static byte[] OfRun(byte[]?[] replies, bool keepsReplies)
+    /// <param name="replies">The replies to the first commands.</param>
+    /// <param name="runLengths">See <see cref="Transaction.RunLengths"/>.</param>
+    /// <param name="keepsReplies">False to omit all replies.</param>
+    public static byte[] OfRuns(byte[]?[] replies, int[]? runLengths, bool keepsReplies)
     {
-        long bytes = replies.Sum(static reply => sizeof(ushort) + (long)reply!.Length);
-        keepsReplies &= bytes <= MaxRepliesBytes;
-        byte[] record = new byte[1 + sizeof(int) + (keepsReplies ? bytes : 0)];
-        record[0] = RunFormat;
-        BinaryPrimitives.WriteInt32LittleEndian(record.AsSpan(1), replies.Length);
+        using var bytes = new MemoryStream();
+        using var record = new BinaryWriter(bytes);
+        record.Write(RunFormat);
+        record.Write(replies.Length);
         if (!keepsReplies)
         {
-            return record;
+            return bytes.ToArray();
         }
 
-        Span<byte> rest = record.AsSpan(1 + sizeof(int));
-        foreach (byte[]? reply in replies)
+        int start = 0;
+        foreach (int runLength in runLengths ?? [replies.Length])
         {
-            BinaryPrimitives.WriteUInt16LittleEndian(rest, (ushort)reply!.Length);
-            reply.CopyTo(rest[sizeof(ushort)..]);
-            rest = rest[(sizeof(ushort) + reply.Length)..];
+            int end = Math.Min(start + runLength, replies.Length);
+            WriteReplies(record, replies.AsSpan(start..end));
+            start = end;
         }
 
-        return record;
+        return bytes.ToArray();
     }
 
     /// <summary>
@@ -158,11 +161,37 @@ internal static class IdempotencyRecord
         for (int i = 0; !rest.IsEmpty; i++)
         {
             int length = BinaryPrimitives.ReadUInt16LittleEndian(rest);
-            replies[i] = rest.Slice(sizeof(ushort), length).ToArray();
-            rest = rest[(sizeof(ushort) + length)..];
+            rest = rest[sizeof(ushort)..];
+            if (length != OmittedReply)
+            {
+                replies[i] = rest[..length].ToArray();
+                rest = rest[length..];
+            }
         }
 
         return replies;
+    }
+
+    private static void WriteReplies(BinaryWriter record, ReadOnlySpan<byte[]?> repliesOfRun)
+    {
+        long bytes = 0;
+        foreach (byte[]? reply in repliesOfRun)
+        {
+            bytes += sizeof(ushort) + reply!.Length;
+        }
+
+        foreach (byte[]? reply in repliesOfRun)
+        {
+            if (bytes > MaxRepliesBytes)
+            {
+                record.Write(OmittedReply);
+            }
+            else
+            {
+                record.Write((ushort)reply!.Length);
+                record.Write(reply);
+            }
+        }
     }
 
     // Returns how many bytes of the fingerprint a record of that format stores; 0 for any other format.

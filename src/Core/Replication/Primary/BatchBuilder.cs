@@ -166,7 +166,7 @@ internal sealed class BatchBuilder(
     {
         var keySpace = new KeySpace(states, now, request.MaxBytes, usage.IsRedisQuotaReached);
         var replies = new List<byte[]?>(request.Commands!.Length);
-        foreach (Command command in request.Commands)
+        foreach (Command command in request.IsWithdrawn ? [] : request.Commands)
         {
             bool isFirst = replies.Count == 0;
             bool isBatchFull = _commandBytes + keySpace.UsedBytes >= Command.MaxBytes;
@@ -196,7 +196,7 @@ internal sealed class BatchBuilder(
             // Once the short-lived records fill half of their limit, new records omit the replies to save room. Such a
             // record still prevents a second execution.
             bool keepsReplies = !usage.ShortIdempotency.IsHalfFull;
-            AddEntry(recordKey, IdempotencyRecord.OfRun(evaluation.Run!.Replies, keepsReplies));
+            AddEntry(recordKey, IdempotencyRecord.OfRuns(evaluation.Run!.Replies, request.RunLengths, keepsReplies));
         }
 
         return evaluation;
@@ -204,11 +204,19 @@ internal sealed class BatchBuilder(
 
     private WriteEvaluation OutcomeOfRun(Command[] commands, byte[]?[] replies, bool wrote)
     {
-        IEnumerable<string> keys = commands.Take(replies.Length).SelectMany(static command => command.AllKeys);
-        KeyVersion[] versions =
-        [
-            .. keys.Select(key => new KeyVersion(key, states[key].Head?.Version ?? LogPosition.Zero)),
-        ];
+        // A request that only settles an earlier one has fewer commands than the record has replies.
+        ReadOnlySpan<Command> answered = commands.AsSpan(0, Math.Min(commands.Length, replies.Length));
+        var versions = new KeyVersion[Command.CountKeys(answered)];
+        int next = 0;
+        foreach (Command command in answered)
+        {
+            foreach (string key in command.AllKeys)
+            {
+                versions[next] = new KeyVersion(key, states[key].Head?.Version ?? LogPosition.Zero);
+                next++;
+            }
+        }
+
         return new WriteEvaluation(WriteOutcome.Done, LastPosition, wrote, Run: new RunResult(replies, versions));
     }
 

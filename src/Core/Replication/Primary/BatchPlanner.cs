@@ -132,7 +132,7 @@ internal static class BatchPlanner
             bool hasTouch = Array.Exists(request.Operations, static operation => operation.Kind == WriteKind.Touch);
 
             // A touch, or a command that reads values, also involves stored values. SizeBytes does not include those.
-            if (hasTouch || Array.Exists(request.Commands ?? [], static command => command.ValueKeys.Any()))
+            if (hasTouch || Array.Exists(request.Commands ?? [], static command => command.ValueKeys.Length > 0))
             {
                 return false;
             }
@@ -223,7 +223,7 @@ internal static class BatchPlanner
     {
         HashSet<string>? seen = null;
         long bytes = 0;
-        foreach (Command command in run.Commands!.Where(static command => command.ValueKeys.Any()))
+        foreach (Command command in run.Commands!.Where(static command => command.ValueKeys.Length > 0))
         {
             seen ??= [];
             List<string> keys = [];

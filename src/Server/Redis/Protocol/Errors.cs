@@ -44,6 +44,9 @@ internal static class Errors
     /// </summary>
     public static string NothingDone(string? reason) => $"LOADING nothing was done: {reason}";
 
+    /// <summary>Returns whether an error is one of <see cref="NothingDone"/>.</summary>
+    public static bool IsNothingDone(string? error) => CodeOf(error) == "LOADING";
+
     /// <summary>Returns the error for a write whose outcome is unknown.</summary>
     public static string UnknownOutcome(string? reason) => $"UNKNOWN the write may have taken effect: {reason}";
 

@@ -164,7 +164,7 @@ internal sealed class ScriptRunner(Backend backend)
         var loaded = new KeySpace([], backend.Time.GetUtcNow(), backend.MaxValueBytes);
         if (keys.Length > 0)
         {
-            RunOutcome load = await backend.RunAsync(
+            RunOutcome load = await backend.Runs.SendAsync(
                 [InternalCommands.Load(keys)],
                 mayWrite: false,
                 began: first.Began
@@ -202,7 +202,7 @@ internal sealed class ScriptRunner(Backend backend)
                     .Take(replies.Count)
                     .SelectMany(static one => one.Command.Parts is null ? [] : one.Command.Keys),
             ];
-            RunOutcome commit = await backend.RunAsync(
+            RunOutcome commit = await backend.Runs.SendAsync(
                 [InternalCommands.Commit(loaded, watched)],
                 mayWrite: true,
                 began: first.Began

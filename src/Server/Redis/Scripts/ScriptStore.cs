@@ -62,7 +62,7 @@ internal sealed class ScriptStore(Backend backend)
         }
 
         var set = new Command(["SET"u8.ToArray(), [], source, .. expires ? Expiry : []], [key]);
-        RunOutcome outcome = await backend.RunAsync([set], mayWrite: true, began: began);
+        RunOutcome outcome = await backend.Runs.SendAsync([set], mayWrite: true, began: began);
         return outcome.Error ?? Errors.TextOf(outcome.Result!.Replies[0]);
     }
 

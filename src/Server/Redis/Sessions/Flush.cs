@@ -115,7 +115,7 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
     private async Task<string?> DeleteKeysOfCommandAsync(string name)
     {
         // An earlier run with an unknown outcome could still create a key that the listing misses. An empty run
-        // prevents that: before it sends a run that may write, Backend.RunAsync makes sure that the earlier run cannot
+        // prevents that: before it sends a run that may write, RunSender makes sure that the earlier run cannot
         // take effect later.
         if (Unsettled is not null)
         {
@@ -227,7 +227,7 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
     // Sends one command to the primary as a run. Returns the error of the run or of the command, or null.
     private async Task<string?> RunAsync(Command command)
     {
-        RunOutcome outcome = await backend.RunAsync(
+        RunOutcome outcome = await backend.Runs.SendAsync(
             [command],
             mayWrite: true,
             Unsettled,

@@ -62,7 +62,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
 
     private readonly Queue<Step> _steps = new();
 
-    // The idempotency token of an earlier run whose outcome is unknown. Before the next write, Backend.RunAsync
+    // The idempotency token of an earlier run whose outcome is unknown. Before the next write, RunSender
     // "settles" that run: it makes sure that the run cannot take effect later.
     private IdempotencyToken? _unsettled;
 
@@ -334,7 +334,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
         else
         {
-            outcome = await backend.RunAsync(commands, mayWrite, _unsettled, clientGone: client.Disconnected);
+            outcome = await backend.Runs.SendAsync(commands, mayWrite, _unsettled, clientGone: client.Disconnected);
         }
 
         _unsettled = outcome.Unsettled;

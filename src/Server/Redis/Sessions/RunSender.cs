@@ -1,0 +1,317 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Redis.Commands;
+using Diststore.Server.Redis.Protocol;
+
+namespace Diststore.Server.Redis.Sessions;
+
+/// <summary>
+/// Sends the runs of all connections of a process to the primary. Short runs that arrive while a request is under way
+/// share the next request, with one idempotency record and one set of timers. A token here is always an idempotency
+/// token. A request is "unsettled" if its outcome is unknown and it may still take effect. Thread-safe.
+/// </summary>
+/// <param name="backend">The cluster.</param>
+/// <param name="random">Creates idempotency tokens. Must be thread-safe if sessions run on several threads.</param>
+internal sealed class RunSender(Backend backend, Random random)
+{
+    /// <summary>
+    /// The limit for the runs of a shared request, in bytes. The request must count as a short write at the primary.
+    /// A longer run has a request of its own.
+    /// </summary>
+    public const int MaxSharedBytes = Write.LongWriteBytes - 1024;
+
+    private const int HashBytes = 32; // the size of a SHA-256: of an idempotency key's hash, and of a fingerprint
+
+    private const ConfigureAwaitOptions IgnoreFailure =
+        ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext;
+
+    /// <summary>
+    /// The longest time for which a request collects runs. Otherwise one request to a node that hangs would hold up all
+    /// connections.
+    /// </summary>
+    public static readonly TimeSpan MaxCollectTime = TimeSpan.FromMilliseconds(20);
+
+    // No attempt begins later than this after the start of a command. The margin before MaxWait lets a run that was
+    // never sent fail with "nothing was done", and not with an unknown outcome.
+    private static readonly TimeSpan AttemptDeadline = Backend.MaxWait - TimeSpan.FromMilliseconds(250);
+
+    // A fingerprint detects an idempotency key that is reused for another request. The idempotency keys of runs are
+    // random, so runs need no fingerprint.
+    private static readonly byte[] NoFingerprint = new byte[HashBytes];
+
+    // A committed position from the replies to recent writes. Each new idempotency token carries this position.
+    private readonly RecentPosition _recentPosition = new(backend.Time);
+    private readonly Lock _lock = new();
+    private SharedRequest? _collecting; // the request that runs can join; guarded by _lock
+    private Task _lastSent = Task.CompletedTask; // ends with the latest shared request; guarded by _lock
+
+    private TimeProvider Time => backend.Time;
+
+    /// <summary>Sends a run. After a failover, repeats the request with the same idempotency token.</summary>
+    /// <param name="commands">At least one command.</param>
+    /// <param name="mayWrite">True if one of the commands may write.</param>
+    /// <param name="unsettled">
+    /// The token of an earlier run of this client whose outcome is unknown. That run may still take effect.
+    /// </param>
+    /// <param name="began">The timestamp from which <see cref="Backend.MaxWait"/> counts; null for now.</param>
+    /// <param name="clientGone">
+    /// Cancelled when the client has gone. That shortens the wait to <see cref="Backend.MaxWaitWithoutClient"/>.
+    /// </param>
+    public async Task<RunOutcome> SendAsync(
+        Command[] commands,
+        bool mayWrite,
+        IdempotencyToken? unsettled = null,
+        long? began = null,
+        CancellationToken clientGone = default
+    )
+    {
+        long start = began ?? Time.GetTimestamp();
+        if (!mayWrite)
+        {
+            Transaction read = Transaction.OfRun(commands, token: null, backend.MaxValueBytes);
+            RunOutcome outcome = await SendUntilAnsweredAsync(read, start, clientGone);
+            return outcome with { Unsettled = unsettled };
+        }
+
+        if (unsettled is not null && await SettleAsync(unsettled, start) is { } failure)
+        {
+            return failure;
+        }
+
+        // The runs of a request have one deadline, so a run that has already waited must not join.
+        bool hasWaited = unsettled is not null || began is not null;
+        if (!hasWaited && TryJoin(commands, start, clientGone) is { } part)
+        {
+            RunOutcome shared = await part.Request.Outcome.Task;
+            if (part.OutcomeIn(shared) is { } own)
+            {
+                return own;
+            }
+        }
+
+        Transaction alone = Transaction.OfRun(commands, NewToken(), backend.MaxValueBytes);
+        return await SendUntilAnsweredAsync(alone, start, clientGone);
+    }
+
+    /// <summary>
+    /// Makes sure that a request whose outcome is unknown cannot take effect later. Otherwise it could overwrite the
+    /// client's next write. Returns null if the request is settled, or else the outcome for the client's next command.
+    /// </summary>
+    public async Task<RunOutcome?> SettleAsync(IdempotencyToken unsettled, long began)
+    {
+        Transaction empty = Transaction.OfRun([InternalCommands.Literal([])], unsettled, backend.MaxValueBytes);
+        RunOutcome outcome = await WithdrawAsync(empty, began);
+        return outcome.Unsettled is null ? null : RunOutcome.Failed(Errors.NothingDone(Backend.NoAnswer), unsettled);
+    }
+
+    private static RunOutcome FailureOf(Transaction request, string reason) =>
+        request.IsRepeat
+            ? RunOutcome.Failed(Errors.UnknownOutcome(reason), request.IdempotencyToken)
+            : RunOutcome.Failed(Errors.NothingDone(reason));
+
+    // Adds a run to the request that collects runs, or begins such a request. Returns null if the run is too long.
+    private Part? TryJoin(Command[] commands, long began, CancellationToken clientGone)
+    {
+        int bytes = Command.SizeOf(commands);
+        if (bytes > MaxSharedBytes)
+        {
+            return null;
+        }
+
+        Part part;
+        Task previous;
+        lock (_lock)
+        {
+            if (_collecting is not null && _collecting.SizeBytes + bytes <= MaxSharedBytes)
+            {
+                return _collecting.Add(commands, bytes, clientGone);
+            }
+
+            _collecting = new SharedRequest(began);
+            part = _collecting.Add(commands, bytes, clientGone);
+            previous = _lastSent;
+        }
+
+        _ = CollectAndSendAsync(part.Request, previous);
+        return part;
+    }
+
+    private async Task CollectAndSendAsync(SharedRequest request, Task previous)
+    {
+        await previous.WaitAsync(MaxCollectTime, Time).ConfigureAwait(IgnoreFailure);
+        lock (_lock)
+        {
+            if (_collecting == request)
+            {
+                _collecting = null;
+            }
+
+            _lastSent = request.Outcome.Task;
+        }
+
+        // An exception is not thrown here. SetFromTask passes it to the runs.
+        Task<RunOutcome> sending = SendSharedAsync(request);
+        await ((Task)sending).ConfigureAwait(IgnoreFailure);
+        request.Outcome.SetFromTask(sending);
+    }
+
+    private async Task<RunOutcome> SendSharedAsync(SharedRequest request)
+    {
+        Transaction runs = Transaction.OfRun([.. request.Commands], NewToken(), backend.MaxValueBytes) with
+        {
+            RunLengths = [.. request.RunLengths],
+        };
+        using var anyClientGone = CancellationTokenSource.CreateLinkedTokenSource([.. request.ClientsGone]);
+        RunOutcome outcome = await SendUntilAnsweredAsync(runs, request.Began, anyClientGone.Token);
+        if (outcome.Result is not null || request.RunLengths.Count == 1 || !anyClientGone.IsCancellationRequested)
+        {
+            return outcome;
+        }
+
+        // The attempts have ended early, because the run of a client that has gone must not take effect late. The other
+        // clients still wait. They get the replies of an earlier attempt, or else send their runs again.
+        if (outcome.Unsettled is { } token)
+        {
+            return await WithdrawAsync(runs with { IdempotencyToken = token }, request.Began);
+        }
+
+        return Errors.IsNothingDone(outcome.Error) ? new RunOutcome(new RunResult(Replies: [], Versions: [])) : outcome;
+    }
+
+    private ValueTask<RunOutcome> WithdrawAsync(Transaction request, long began) =>
+        SendUntilAnsweredAsync(request with { IsRepeat = true, IsWithdrawn = true }, began, CancellationToken.None);
+
+    // Sends a request until the primary answers or the time is up. After the first unknown outcome, the request is
+    // marked with IsRepeat. From then on, the token keeps its committed position, which is from before that attempt.
+    // The primary uses the position to tell whether the request's idempotency record may have expired.
+    private async ValueTask<RunOutcome> SendUntilAnsweredAsync(
+        Transaction request,
+        long began,
+        CancellationToken clientGone
+    )
+    {
+        TimeSpan deadline = clientGone.IsCancellationRequested ? Backend.MaxWaitWithoutClient : AttemptDeadline;
+        TimeSpan timeLeft = backend.TimeLeft(began, deadline);
+        if (timeLeft == TimeSpan.Zero)
+        {
+            return FailureOf(request, Backend.NoAnswer);
+        }
+
+        using var stopAttempts = new CancellationTokenSource(timeLeft, Time);
+        using CancellationTokenRegistration onClientGone = clientGone.UnsafeRegister(
+            _ => stopAttempts.CancelAfter(backend.TimeLeft(began, Backend.MaxWaitWithoutClient)),
+            state: null
+        );
+        while (true)
+        {
+            WriteResult result = await backend.WithinMaxWaitAsync(
+                backend.Store.WriteAsync(request, stopAttempts.Token),
+                began,
+                late: new WriteResult(WriteOutcome.Unknown, Version: default, Node: "", Backend.NoAnswer)
+            );
+            _recentPosition.Update(result);
+            if (result.Run is not null)
+            {
+                return new RunOutcome(result.Run);
+            }
+
+            if (result.Outcome == WriteOutcome.Outdated && request.IsRepeat)
+            {
+                // An earlier attempt may have taken effect, but its idempotency record may have expired. The primary
+                // refuses all further attempts as outdated, so the request is settled.
+                return RunOutcome.Failed(Errors.UnknownOutcome("the primary no longer remembers its outcome"));
+            }
+
+            // Only a primary with an older release of Diststore answers a run with this outcome.
+            if (result.Outcome == WriteOutcome.ConditionFailed)
+            {
+                return FailureOf(request, "the primary does not know commands; upgrade it");
+            }
+
+            // After an unknown outcome, the request may have taken effect, so further attempts are repeats. Two kinds
+            // cannot have had an effect: a run without a token only reads, and the primary refuses a token without a
+            // position as outdated.
+            if (result.Outcome == WriteOutcome.Unknown && request.IdempotencyToken?.Position is not null)
+            {
+                request = request with { IsRepeat = true };
+            }
+
+            bool isTimeUp = Time.GetElapsedTime(began) + Backend.RetryPause >= AttemptDeadline;
+            if (stopAttempts.IsCancellationRequested || isTimeUp)
+            {
+                return FailureOf(request, result.Detail ?? Backend.NoAnswer);
+            }
+
+            if (result.Outcome == WriteOutcome.Outdated)
+            {
+                // No attempt has taken effect, so the request is sent again at once, with a newer committed position.
+                request = request.WithPosition(result.Committed);
+            }
+            else
+            {
+                await Task.Delay(Backend.RetryPause, Time, CancellationToken.None);
+            }
+        }
+    }
+
+    private IdempotencyToken NewToken()
+    {
+        // Redis clients send no idempotency key. Random bytes stand in for the hash of an idempotency key.
+        Span<byte> hash = stackalloc byte[HashBytes];
+        random.NextBytes(hash);
+        string recordKey = InternalKeys.IdempotencyRecord(hash);
+        return new IdempotencyToken(recordKey, NoFingerprint, Backend.MaxWait, _recentPosition.Value);
+    }
+
+    // The runs of several connections, one after the other. Guarded by _lock while the request collects runs.
+    private sealed class SharedRequest(long began)
+    {
+        private int _keyCount;
+
+        public long Began => began;
+
+        public List<Command> Commands { get; } = [];
+
+        public List<int> RunLengths { get; } = [];
+
+        public List<CancellationToken> ClientsGone { get; } = [];
+
+        public int SizeBytes { get; private set; }
+
+        public TaskCompletionSource<RunOutcome> Outcome { get; } = new();
+
+        public Part Add(Command[] run, int bytes, CancellationToken clientGone)
+        {
+            var part = new Part(this, run, FirstCommand: Commands.Count, FirstKey: _keyCount);
+            Commands.AddRange(run);
+            RunLengths.Add(run.Length);
+            ClientsGone.Add(clientGone);
+            SizeBytes += bytes;
+            _keyCount += Command.CountKeys(run);
+            return part;
+        }
+    }
+
+    // One run in a shared request, with the indexes of its first reply and its first version in the request's result.
+    private readonly record struct Part(SharedRequest Request, Command[] Commands, int FirstCommand, int FirstKey)
+    {
+        // Returns the outcome of this run; null if the primary has evaluated none of its commands.
+        public RunOutcome? OutcomeIn(RunOutcome shared)
+        {
+            if (shared.Result is not { } result)
+            {
+                return shared;
+            }
+
+            int answered = Math.Min(Commands.Length, result.Replies.Length - FirstCommand);
+            if (answered <= 0)
+            {
+                return null;
+            }
+
+            int keyCount = Command.CountKeys(Commands.AsSpan(0, answered));
+            byte[]?[] replies = result.Replies[FirstCommand..(FirstCommand + answered)];
+            return new RunOutcome(new RunResult(replies, result.Versions[FirstKey..(FirstKey + keyCount)]));
+        }
+    }
+}
