@@ -68,8 +68,8 @@ internal static class Mutation
         Action scenario = name switch
         {
             "FirstMissesCount" => () => new SimCluster(seed).RunRestartingRegistries(times: 10),
-            "ShareRunningVerification" or "StrongWithoutConfirmation" => () =>
-                new SimCluster(seed).RunReplacingSlowPrimary(),
+            "LeaseNotAwaited" or "LeaseFromReply" or "LeaseNeverEnds" or "StrongWithoutConfirmation" => () =>
+                new SimCluster(seed).RunReplacingPrimaryWithLease(),
             "IgnoreEpochOnReplicate" => () => new SimCluster(seed).RunReturningFormerPrimary(),
             "CommittedReadAfterLog" => () => CommittedPositionScenarios.ElectDuringWrites(seed),
             "CommittedFromLogEnds" => () => CommittedPositionScenarios.ElectWithoutPendingWrite(seed),

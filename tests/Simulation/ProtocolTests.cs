@@ -58,11 +58,13 @@ public sealed class ProtocolTests
         new SimCluster(seed: 1).RunRestartingRegistries(times: 10);
 
     [Theory]
-    [InlineData(1)]
-    [InlineData(2)]
-    [InlineData(3)]
-    public void A_strong_read_needs_a_verification_that_begins_after_it(int seed) =>
-        new SimCluster(seed).RunReplacingSlowPrimary();
+    [MemberData(nameof(SeedRanges))]
+    public void A_lease_ends_before_the_next_primary_writes(int from, int to)
+    {
+        // The rates of two clocks then differ by almost a fifth, the most that the lease allows.
+        var options = new SimOptions { MaxDrift = 0.09 };
+        Parallel.For(from, to, seed => new SimCluster(seed, options).RunReplacingPrimaryWithLease());
+    }
 
     [Theory]
     [InlineData(1)]

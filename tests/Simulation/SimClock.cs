@@ -6,7 +6,7 @@ namespace Diststore.Simulation;
 /// </summary>
 internal sealed class SimClock(Pump pump, SimScheduler scheduler, double rate, TimeSpan offset) : TimeProvider
 {
-    /// <summary>The maximum deviation of a clock's rate from virtual time.</summary>
+    /// <summary>The usual maximum deviation of a clock's rate from virtual time.</summary>
     public const double MaxDrift = 0.02;
 
     private static readonly DateTimeOffset Start = new(2026, 1, 1, 0, 0, 0, TimeSpan.Zero);
@@ -16,11 +16,11 @@ internal sealed class SimClock(Pump pump, SimScheduler scheduler, double rate, T
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
     /// <summary>Returns a clock with a random rate and offset.</summary>
-    public static SimClock Drifting(Pump pump, SimScheduler scheduler) =>
+    public static SimClock Drifting(Pump pump, SimScheduler scheduler, double maxDrift = MaxDrift) =>
         new(
             pump,
             scheduler,
-            1 - MaxDrift + (pump.Random.NextDouble() * 2 * MaxDrift),
+            1 - maxDrift + (pump.Random.NextDouble() * 2 * maxDrift),
             TimeSpan.FromHours(pump.Random.Next(10))
         );
 

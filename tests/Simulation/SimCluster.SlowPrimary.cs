@@ -31,11 +31,11 @@ internal sealed partial class SimCluster
     }
 
     /// <summary>
-    /// Replaces a primary by the secondary, whose replies it still receives, but late. It gets strong reads all the
-    /// time. What the secondary confirmed before it became the primary must not answer a read that began after its
-    /// first write.
+    /// Replaces a primary by the secondary, whose replies it still receives, at once or late. It gets strong reads all
+    /// the time. It may then be cut off, or paused. Its lease must not answer a read that began after the first write
+    /// of the new primary.
     /// </summary>
-    public void RunReplacingSlowPrimary()
+    public void RunReplacingPrimaryWithLease()
     {
         const string Key = "key";
         Call(Nodes[0], static node => node.WriteAsync(new Write(Key, [1])));
@@ -48,6 +48,7 @@ internal sealed partial class SimCluster
             Nodes.Select(static node => node.Name).Concat(RegistryNames).Except([former.Name, next.Name])
         );
         _network.SlowHost = former.Name;
+        _network.SlowdownMilliseconds = _pump.Pick([(0, 1), (100, 180), (150, 300)]);
         var scheduler = new SimScheduler(_pump, "reader", 301);
         bool hasNewValue = false;
         int reads = 0;
@@ -55,6 +56,17 @@ internal sealed partial class SimCluster
         for (int i = 0; i < 30_000 && next.Node!.Role != NodeRole.Primary; i++)
         {
             RunFor(TimeSpan.FromMilliseconds(1));
+        }
+
+        if (_pump.Random.Next(2) == 0)
+        {
+            _network.Separate(former.Name, [next.Name]);
+        }
+
+        if (_pump.Random.Next(4) == 0)
+        {
+            former.Scheduler.Pause();
+            _pump.Schedule(TimeSpan.FromMilliseconds(_pump.Random.Next(1000)), former.Scheduler.Resume);
         }
 
         scheduler.Post(async () => hasNewValue = (await next.Node!.WriteAsync(new Write(Key, [2]))).IsAcknowledged);

@@ -73,6 +73,7 @@ internal sealed partial class SimCluster
                 .Select(i => new SimNode(_pump, $"node-{i}", i, _network, _applied, _timeline, logs)
                 {
                     Failed = OnFailed,
+                    MaxDrift = options.MaxDrift,
                 }),
         ];
         _network.Members = [.. Nodes.Select(static node => node.Name)];

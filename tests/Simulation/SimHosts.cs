@@ -31,6 +31,9 @@ internal sealed class SimNode(
     public bool IsUp => Service is not null;
 
     /// <summary>True if the process runs and is not paused.</summary>
+    /// <inheritdoc cref="SimOptions.MaxDrift"/>
+    public double MaxDrift { get; init; } = SimClock.MaxDrift;
+
     public bool IsResponsive => IsUp && !Scheduler.IsPaused;
 
     /// <summary>Counts the stores of this node. A new store lacks the local-only entries of the previous one.</summary>
@@ -57,7 +60,7 @@ internal sealed class SimNode(
     public void Start(NodeSettings settings, IReadOnlyList<string> registries)
     {
         Scheduler = new SimScheduler(Pump, Name, Number);
-        _clock = SimClock.Drifting(Pump, Scheduler);
+        _clock = SimClock.Drifting(Pump, Scheduler, MaxDrift);
         if (_disk?.Marked is { } marked)
         {
             _quarantine.All.Add(marked);

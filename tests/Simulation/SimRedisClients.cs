@@ -18,7 +18,8 @@ namespace Diststore.Simulation;
 internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, History history)
 {
     private const int MaxAmount = 9999;
-    private const int MaxPauseMilliseconds = 150;
+    private const int MaxPauseMilliseconds = 300;
+    private const int MaxSessionsAtOnce = 3;
 
     private static readonly TimeSpan KeyLifetime = TimeSpan.FromSeconds(3);
 
@@ -50,19 +51,14 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
                 {
                     MaxValueBytes = 1 << 20,
                 };
-                string key = $"number-{pump.Now / KeyLifetime.Ticks}";
-                int kind = pump.Random.Next(10);
-                var session = new Session(backend, new Client(), readsCopies: kind >= 2);
-                await (
-                    kind switch
-                    {
-                        < 2 => ReadAsync(session, key),
-                        < 5 => AddAsync(session, key),
-                        < 6 => ReplaceAsync(session, key),
-                        < 7 => ExpireAsync(session, $"expiring-{number}"),
-                        _ => WatchAsync(session, key),
-                    }
-                );
+
+                // Concurrent sessions of one process share requests.
+                int sessions = pump.Random.Next(1, MaxSessionsAtOnce + 1);
+                Task[] running = [.. Enumerable.Range(0, sessions).Select(_ => RunSessionAsync(backend, number))];
+                foreach (Task session in running)
+                {
+                    await session;
+                }
             }
         });
     }
@@ -100,6 +96,23 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
                 .Where(static line => line == "$-1" || line[0] != '$')
                 .Select(static line => line == "$-1" ? "" : line),
         ];
+    }
+
+    private Task RunSessionAsync(Backend backend, int number)
+    {
+        // Some clients close their connection at once. The runs of the others must not be lost or done twice then.
+        var client = new Client { Disconnected = new CancellationToken(canceled: pump.Random.Next(5) == 0) };
+        string key = $"number-{pump.Now / KeyLifetime.Ticks}";
+        int kind = pump.Random.Next(10);
+        var session = new Session(backend, client, readsCopies: kind >= 2);
+        return kind switch
+        {
+            < 2 => ReadAsync(session, key),
+            < 5 => AddAsync(session, key),
+            < 6 => ReplaceAsync(session, key),
+            < 7 => ExpireAsync(session, $"expiring-{number}"),
+            _ => WatchAsync(session, key),
+        };
     }
 
     private async Task ReadAsync(Session session, string key)
@@ -232,7 +245,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
         public bool RequiresToken => false;
 
-        public CancellationToken Disconnected => CancellationToken.None;
+        public CancellationToken Disconnected { get; init; }
 
         public bool TryAuthenticate(string name, string token) => true;
 

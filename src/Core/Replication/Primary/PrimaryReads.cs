@@ -1,7 +1,6 @@
 using Diststore.Core.Storage;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Caching;
-using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;

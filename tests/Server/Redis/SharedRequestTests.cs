@@ -1,0 +1,192 @@
+using System.Text;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Nodes;
+using Diststore.Server.Redis.Sessions;
+using Diststore.Tests.Common;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Diststore.Server.Tests.Redis;
+
+/// <summary>The runs of several connections in one request. The clock of the runs moves only if a test moves it.</summary>
+public sealed class SharedRequestTests : IAsyncLifetime
+{
+    private static readonly WriteResult Unknown = new(WriteOutcome.Unknown, Version: default, Node: "");
+
+    private readonly TestTime _time = new();
+    private readonly TaskCompletionSource _firstMayEnd = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly List<Transaction> _requests = []; // without the first one; guarded by itself
+    private Func<Transaction, Task<WriteResult>> _write = null!;
+    private TestServer _server = null!;
+    private Backend _backend = null!;
+
+    private Node Node => _server.Node;
+
+    // Begins a request that stays under way until _firstMayEnd, so that the runs of a test wait for the next request.
+    public async Task InitializeAsync()
+    {
+        _server = await TestServer.StartAsync();
+        _write = request => Node.WriteAsync(request).AsTask();
+        var isFirstSent = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var store = new SlowStore(Node) { OnWrite = OnWriteAsync };
+        _backend = new Backend(store, _time, Random.Shared, NullLogger.Instance) { MaxValueBytes = Command.MaxBytes };
+        _ = SendAsync("SET first 1");
+        await isFirstSent.Task.WaitAsync(Eventually.Timeout);
+
+        async Task<WriteResult> OnWriteAsync(Transaction request)
+        {
+            if (isFirstSent.TrySetResult())
+            {
+                await _firstMayEnd.Task;
+                return await Node.WriteAsync(request);
+            }
+
+            lock (_requests)
+            {
+                _requests.Add(request);
+            }
+
+            return await _write(request);
+        }
+    }
+
+    public async Task DisposeAsync() => await _server.DisposeAsync();
+
+    [Fact]
+    public async Task Waiting_runs_share_a_request_and_keep_their_order_and_their_replies()
+    {
+        Task<string>[] runs = [SendAsync("INCR n", "INCR n"), SendAsync("LPUSH n x"), SendAsync("INCR n", "GET n")];
+        _firstMayEnd.SetResult();
+
+        string[] replies = await Task.WhenAll(runs);
+
+        Assert.Equal([":1 :2", "-WRONGTYPE", ":3 $1"], replies);
+        Assert.Equal([2, 1, 2], Assert.Single(_requests).RunLengths!);
+    }
+
+    [Fact]
+    public async Task A_long_run_has_a_request_of_its_own_and_holds_up_no_other()
+    {
+        var never = new TaskCompletionSource<WriteResult>();
+        _write = request => request.RunLengths is null ? never.Task : Node.WriteAsync(request).AsTask();
+        Task<string> longRun = SendAsync($"SET long {new string('x', RunSender.MaxSharedBytes)}");
+        Task<string> shortRun = SendAsync("INCR n");
+        _firstMayEnd.SetResult();
+
+        Assert.Equal(":1", await shortRun);
+        Assert.False(longRun.IsCompleted);
+    }
+
+    [Fact]
+    public async Task A_request_that_hangs_holds_up_the_next_one_only_briefly()
+    {
+        Task<string> run = SendAsync("INCR n");
+        await _time.FireAsync(RunSender.MaxCollectTime);
+
+        Assert.Equal(":1", await run);
+    }
+
+    [Fact]
+    public async Task A_thousand_runs_fill_several_requests_that_are_short_writes()
+    {
+        Task<string>[] runs = [.. Enumerable.Range(0, 1000).Select(_ => SendAsync("INCR n"))];
+        _firstMayEnd.SetResult();
+
+        Assert.Equal(1000, (await Task.WhenAll(runs)).Distinct().Count());
+        Assert.InRange(_requests.Count, 2, 10);
+        Assert.All(_requests, static request => Assert.InRange(request.SizeBytes, 1, Write.LongWriteBytes));
+    }
+
+    [Fact]
+    public async Task The_record_keeps_the_replies_of_each_run_within_a_limit_of_its_own()
+    {
+        await Node.WriteAsync(new Write("long", new byte[5000]));
+        await Node.WriteAsync(new Write("short", new byte[3000]));
+        _write = async request =>
+        {
+            await Node.WriteAsync(request);
+            return await Node.WriteAsync(request); // answered from the record
+        };
+        Task<string>[] runs =
+        [
+            SendAsync("INCR n", "GET short"),
+            SendAsync("INCR n", "GET long"),
+            SendAsync("INCR n", "GET short"),
+        ];
+        _firstMayEnd.SetResult();
+
+        string[] replies = await Task.WhenAll(runs);
+
+        Assert.Equal([":1 $3000", "lost lost", ":3 $3000"], replies);
+    }
+
+    [Fact]
+    public async Task A_run_that_the_batch_has_cut_off_goes_into_a_new_request()
+    {
+        await Node.WriteAsync(new Write("large", new byte[Command.MaxBytes]));
+        Task<string>[] runs = [SendAsync("INCR a", "GET large", "INCR a"), SendAsync("INCR b")];
+        _firstMayEnd.SetResult();
+
+        string[] replies = await Task.WhenAll(runs);
+
+        Assert.Equal([$":1 ${Command.MaxBytes}", ":1"], replies);
+        Assert.Equal(2, _requests.DistinctBy(static request => request.IdempotencyToken!.Key).Count());
+    }
+
+    [Theory]
+    [InlineData(true, ":1")]
+    [InlineData(false, "LOADING")]
+    public async Task If_a_client_goes_its_run_is_withdrawn_and_the_others_count_once(bool wasDone, string expected)
+    {
+        var lostReply = new TaskCompletionSource<WriteResult>(TaskCreationOptions.RunContinuationsAsynchronously);
+        var isSent = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        _write = async request =>
+        {
+            if (isSent.Task.IsCompleted)
+            {
+                return await Node.WriteAsync(request);
+            }
+
+            if (wasDone)
+            {
+                await Node.WriteAsync(request);
+            }
+
+            isSent.SetResult();
+            return await lostReply.Task;
+        };
+        using var gone = new CancellationTokenSource();
+        Task<string>[] runs = [SendAsync(["INCR gone"], gone.Token), SendAsync("INCR stays")];
+        _firstMayEnd.SetResult();
+        await isSent.Task.WaitAsync(Eventually.Timeout);
+
+        await gone.CancelAsync();
+        await _time.FireAsync(Backend.MaxWaitWithoutClient);
+        lostReply.SetResult(Unknown);
+        string[] replies = await Task.WhenAll(runs);
+
+        Assert.Equal([expected, ":1"], replies);
+        Assert.True((await Node.WriteAsync(_requests[0])).IsReplay); // the first attempt arrives late
+        Assert.Equal(":2", await SendAsync("INCR stays"));
+    }
+
+    private Task<string> SendAsync(params string[] commands) => SendAsync(commands, CancellationToken.None);
+
+    // Returns the first word of each reply, or of the run's error.
+    private async Task<string> SendAsync(string[] commands, CancellationToken clientGone)
+    {
+        RunOutcome outcome = await _backend
+            .Runs.SendAsync([.. commands.Select(Parse)], mayWrite: true, clientGone: clientGone)
+            .WaitAsync(Eventually.Timeout, CancellationToken.None);
+        return outcome.Error?.Split(' ')[0] ?? string.Join(' ', outcome.Result!.Replies.Select(FirstWord));
+
+        static string FirstWord(byte[]? reply) =>
+            reply is null ? "lost" : Encoding.Latin1.GetString(reply).Split(' ', '\r')[0];
+    }
+
+    private static Command Parse(string command)
+    {
+        string[] words = command.Split(' ');
+        return new Command([.. words.Select(Encoding.ASCII.GetBytes)], Keys: [words[1]], ReadsValues: true);
+    }
+}
