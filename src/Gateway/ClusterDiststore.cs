@@ -254,7 +254,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         {
             SnapshotReply? reply = await ReadFromAnyNodeAsync(
                 grain => grain.GetSnapshotAsync(query),
-                isFinal: static reply => reply.Status != SnapshotStatus.Unknown
+                isFinal: static candidate => candidate.Status != SnapshotStatus.Unknown
             );
             return MultiGetResult.Of(reply, reply?.Node ?? "", query.Keys.Length, Availability);
         }

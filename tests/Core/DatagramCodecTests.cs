@@ -63,7 +63,7 @@ public sealed class DatagramCodecTests
 
                     foreach (
                         DatagramType type in (DatagramType[])
-                            [DatagramType.Have, DatagramType.HaveLocal, DatagramType.None, DatagramType.NoneLocal]
+                            [DatagramType.Have, DatagramType.HaveLocal, DatagramType.None, DatagramType.LacksLocalKey]
                     )
                     {
                         length = DatagramCodec.WriteResponse(buffer, clusterKey, sender, request, type);

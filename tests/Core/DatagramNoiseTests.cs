@@ -160,7 +160,7 @@ public sealed class DatagramNoiseTests
             threads: 1
         );
         Assert.Equal(
-            [DatagramType.Have, DatagramType.HaveLocal, DatagramType.None, DatagramType.NoneLocal],
+            [DatagramType.Have, DatagramType.HaveLocal, DatagramType.None, DatagramType.LacksLocalKey],
             answered.Keys.Order()
         );
         Assert.Equal(ReadOutcome.Found, (await node.GetAsync("held")).Outcome);

@@ -30,10 +30,10 @@ internal sealed class SimNode(
 
     public bool IsUp => Service is not null;
 
-    /// <summary>True if the process runs and is not paused.</summary>
     /// <inheritdoc cref="SimOptions.MaxDrift"/>
     public double MaxDrift { get; init; } = SimClock.MaxDrift;
 
+    /// <summary>True if the process runs and is not paused.</summary>
     public bool IsResponsive => IsUp && !Scheduler.IsPaused;
 
     /// <summary>Counts the stores of this node. A new store lacks the local-only entries of the previous one.</summary>

@@ -94,7 +94,7 @@ public sealed class WhoHasTests
         var answered = new HashSet<ulong>();
         OnSent(reader, datagram =>
         {
-            bool isResponse = datagram.Type is DatagramType.None or DatagramType.NoneLocal;
+            bool isResponse = datagram.Type is DatagramType.None or DatagramType.LacksLocalKey;
             if (isResponse && datagram.Sender == DatagramCodec.SenderOf(name))
             {
                 answered.Add(datagram.RequestId);

@@ -75,8 +75,15 @@ public sealed class DiststoreTransaction
     }
 
     /// <summary>Changes or removes the expiry of a key. A missing key is a conflict.</summary>
-    public DiststoreTransaction Touch(string key, Expiry expiry) =>
-        AddOperation(key, new OperationBody(Touch: key, Ttl: expiry == Expiry.Never ? "none" : null), expiry);
+    public DiststoreTransaction Touch(string key, Expiry expiry)
+    {
+        if (expiry == Expiry.Never)
+        {
+            return AddOperation(key, new OperationBody(Touch: key, Ttl: "none"));
+        }
+
+        return AddOperation(key, new OperationBody(Touch: key), expiry);
+    }
 
     // The same transaction must always serialize to the same JSON. If two requests have the same idempotency key but
     // different bodies, the server refuses the second one.
@@ -126,7 +133,7 @@ public sealed class DiststoreTransaction
         if (!usedKeys.Add(key))
         {
             throw new ArgumentException(
-                $"The transaction already has a condition or an operation of this kind for the key '{key}'.",
+                $"The key '{key}' is repeated. A transaction allows one condition and one operation for each key.",
                 nameof(key)
             );
         }

@@ -105,17 +105,21 @@ internal sealed class LocalCache
         }
     }
 
-    /// <summary>
-    /// Removes the copies of the keys that this process has deleted by prefix. <paramref name="lastDelete"/> is the log
-    /// position that includes all these deletes. If the cache is already current through that position, the poller has
-    /// removed those copies, and no scan is needed.
-    /// </summary>
-    public async Task OnDeletedAsync(DeletedKeys deleted, LogPosition lastDelete)
+    /// <summary>Removes the copies of the keys that this process has deleted by prefix.</summary>
+    /// <param name="deleted">
+    /// The keys. <see cref="DeletedKeys.DeletedThrough"/> is the log position at which the prefix delete began. A copy
+    /// with a higher version stays, because its key may have been written again.
+    /// </param>
+    /// <param name="endOfDeletes">
+    /// The log position at which the prefix delete ended, so it includes all tombstones. If the cache is already
+    /// current through that position, the poller has removed the copies, and no scan is needed.
+    /// </param>
+    public async Task OnDeletedAsync(DeletedKeys deleted, LogPosition endOfDeletes)
     {
         lock (_lock)
         {
             _admission.OnDeleted(deleted);
-            if (_state.CompleteThrough >= lastDelete)
+            if (_state.CompleteThrough >= endOfDeletes)
             {
                 return;
             }
@@ -190,8 +194,7 @@ internal sealed class LocalCache
             }
 
             Write write = transaction.Operations[i];
-            bool wasCached = TryAddWritten(write, version, result, elapsed);
-            if (!wasCached)
+            if (!TryAddWritten(write, version, result, elapsed))
             {
                 OnChanged(new ChangedKey(write.Key, version));
             }
@@ -199,12 +202,13 @@ internal sealed class LocalCache
     }
 
     /// <summary>
-    /// Checks an entry that a gateway has fetched from a node. Returns <see langword="null"/> if the gateway can serve
-    /// the entry. Otherwise the gateway must fetch the entry again, and the result is the maximum age for that fetch.
-    /// The result is zero if this cache already knows a newer change of the key. The result is
-    /// <paramref name="bound"/>, the gateway's age limit for this read, if the entry is older than that limit. This can
-    /// happen because the node may have a longer staleness bound.
+    /// Returns the maximum age with which a gateway must fetch an entry again; <see langword="null"/> if the gateway
+    /// can serve the entry. Returns zero if this cache already knows a newer change of the key. Otherwise returns
+    /// <paramref name="bound"/> if the entry is older than that limit. That can happen if the node has a longer
+    /// staleness bound.
     /// </summary>
+    /// <param name="result">The node's reply to the gateway's fetch.</param>
+    /// <param name="bound">The gateway's age limit for this read.</param>
     public TimeSpan? MaxAgeForRefetch(in ReadResult result, TimeSpan bound)
     {
         if (result.Outcome != ReadOutcome.Found || result.Entry is null)

@@ -300,7 +300,7 @@ public sealed record DeletedKeys(
 
 /// <summary>Selects the keys to list.</summary>
 /// <param name="Prefix">The prefix of the keys; empty for all.</param>
-/// <param name="After">Only keys after this one.</param>
+/// <param name="After">The listing has only the keys that sort after this key.</param>
 /// <param name="Limit">The maximum number of keys, 1 to <see cref="MaxLimit"/>.</param>
 /// <param name="IsStrong">True if the listing is linearizable, as in <see cref="ReadOptions"/>.</param>
 /// <param name="Fields">The fields to return.</param>

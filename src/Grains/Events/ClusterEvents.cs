@@ -42,7 +42,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     /// <param name="members">The live nodes.</param>
     /// <param name="time">The clock.</param>
     /// <param name="logger">The text log of the process.</param>
-    /// <param name="meters">Creates the meter. Without it there are no metrics.</param>
+    /// <param name="meters">Creates the meter. If it is null, there are no metrics.</param>
     public ClusterEvents(
         EventLog log,
         IGrainFactory grains,

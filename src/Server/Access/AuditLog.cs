@@ -50,7 +50,7 @@ internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, I
                 LogServed(tokenName, address, method, route, key, outcome);
             }
         }
-        else if (_refusalLines.TryAdmit(address, out int suppressed))
+        else if (_refusalLines.ShouldLog(address, out int suppressed))
         {
             LogRefused(tokenName, address, method, route, keys.Count > 0 ? keys[0] : None, outcome, suppressed);
         }

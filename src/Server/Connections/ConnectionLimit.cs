@@ -25,7 +25,7 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
     private readonly Lock _lock = new();
     private readonly List<TrackedConnection> _open = []; // guarded by _lock
 
-    // Each RefusalLimit admits one log line per period and address. All clients are passed as IPAddress.None, so they
+    // Each RefusalLimit allows one log line per period and address. All clients are passed as IPAddress.None, so they
     // share that one line.
     private readonly RefusalLimit _connectionRefusalLines = new(time, LogPeriod);
     private readonly RefusalLimit _subscriberRefusalLines = new(time, LogPeriod);
@@ -97,7 +97,7 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
             }
         }
 
-        if (_subscriberRefusalLines.TryAdmit(IPAddress.None, out _))
+        if (_subscriberRefusalLines.ShouldLog(IPAddress.None, out _))
         {
             LogSubscriberRefused(MaxSubscribers);
         }
@@ -148,7 +148,7 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
 
     private async Task RefuseAsync(ConnectionContext connection, byte[]? refusal)
     {
-        if (_connectionRefusalLines.TryAdmit(IPAddress.None, out _))
+        if (_connectionRefusalLines.ShouldLog(IPAddress.None, out _))
         {
             LogConnectionRefused(connection.RemoteEndPoint, maxConnections);
         }

@@ -124,7 +124,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     {
         var closed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         await using CancellationTokenRegistration onClosed = connection.ConnectionClosed.UnsafeRegister(
-            static closed => ((TaskCompletionSource)closed!).SetResult(),
+            static state => ((TaskCompletionSource)state!).SetResult(),
             closed
         );
         using ITimer timeout = Progress.StartReadTimer();

@@ -198,7 +198,7 @@ public static class DiststoreHttp
 
         Task RefuseAsync(HttpContext context)
         {
-            string type = context.Request.IsRead() ? ProblemType.NotKnown : ProblemType.NothingDone;
+            string type = context.Request.IsRead() ? ProblemType.ReadUnavailable : ProblemType.NothingDone;
             var problem = new ApiProblem(
                 StatusCodes.Status503ServiceUnavailable,
                 type,

@@ -97,7 +97,7 @@ internal sealed class MemoryLimiter : IDisposable
     }
 
     private long TotalReserved =>
-        Reserved(MemoryUse.SmallBody) + Reserved(MemoryUse.LargeBody) + Reserved(MemoryUse.Response);
+        ReservedFor(MemoryUse.SmallBody) + ReservedFor(MemoryUse.LargeBody) + ReservedFor(MemoryUse.Response);
 
     private long HalfOfLimit => MaxBytes / 2;
 
@@ -265,7 +265,7 @@ internal sealed class MemoryLimiter : IDisposable
         return fits;
     }
 
-    private long Reserved(MemoryUse use) => _reservedByUse[(int)use];
+    private long ReservedFor(MemoryUse use) => _reservedByUse[(int)use];
 
     private bool Fits(MemoryUse use, long bytes)
     {
@@ -274,12 +274,12 @@ internal sealed class MemoryLimiter : IDisposable
             return false;
         }
 
-        long small = Reserved(MemoryUse.SmallBody);
-        long large = Reserved(MemoryUse.LargeBody);
-        long responses = Reserved(MemoryUse.Response);
+        long small = ReservedFor(MemoryUse.SmallBody);
+        long large = ReservedFor(MemoryUse.LargeBody);
+        long responses = ReservedFor(MemoryUse.Response);
         bool leavesRoomForResponses = small + large + bytes <= ThreeQuartersOfLimit;
         bool leavesRoomForSmallBodies = large + responses + bytes <= ThreeQuartersOfLimit;
-        bool fitsIntoHalf = Reserved(use) + bytes <= HalfOfLimit;
+        bool fitsIntoHalf = ReservedFor(use) + bytes <= HalfOfLimit;
         return use switch
         {
             MemoryUse.SmallBody => leavesRoomForResponses,

@@ -21,10 +21,10 @@ internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
     private readonly Dictionary<IPAddress, AddressState> _addresses = []; // guarded by _lock
 
     /// <summary>
-    /// Returns true if the caller should log this refusal. <paramref name="suppressed"/> is the number of refusals that
-    /// were suppressed after the last logged one, not counting this refusal.
+    /// Records a refusal, and returns true if the caller should log it. <paramref name="suppressed"/> is the number of
+    /// refusals that were suppressed after the last logged one, not counting this refusal.
     /// </summary>
-    public bool TryAdmit(IPAddress address, out int suppressed)
+    public bool ShouldLog(IPAddress address, out int suppressed)
     {
         lock (_lock)
         {

@@ -20,7 +20,7 @@ internal sealed partial class DisconnectLog(TimeProvider time, ILogger<Disconnec
     /// <summary>Logs that a setup command, such as SUBSCRIBE, CLIENT TRACKING or SCRIPT LOAD, has failed.</summary>
     public void OnSetupFailed(string client, string error)
     {
-        if (_setupLines.TryAdmit(IPAddress.None, out _))
+        if (_setupLines.ShouldLog(IPAddress.None, out _))
         {
             LogSetupFailed(client, error);
         }
@@ -29,7 +29,7 @@ internal sealed partial class DisconnectLog(TimeProvider time, ILogger<Disconnec
     /// <summary>Logs that a client has sent more commands than fit into memory, without reading its replies.</summary>
     public void OnPipelineTooLong(string client)
     {
-        if (_pipelineLines.TryAdmit(IPAddress.None, out _))
+        if (_pipelineLines.ShouldLog(IPAddress.None, out _))
         {
             LogPipelineTooLong(client);
         }

@@ -22,7 +22,7 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     private const string FirstViewFileName = "first-view.json";
 
     // The time for which a restored node observes whether the former masters still run. It is long enough for a running
-    // master to report that it is alive, and for the registry to store the committed position.
+    // master to give a sign of life, and for the registry to store the committed position.
     private static readonly TimeSpan ObservationTime =
         DiststoreGrainsExtensions.AliveReportPeriod + TimeSpan.FromSeconds(2);
 
@@ -53,11 +53,9 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
             Directory.CreateDirectory(settings.VoterPath);
             string file = Path.Combine(settings.VoterPath, FirstViewFileName);
 
-            // Find the tag of the stored view that the restore may replace. A tag is a random id that changes with each
-            // write of the view. After an earlier restore, EnsureNoNewerDataAsync may have refused to replace a view,
-            // and saved its tag in FirstView.Refused. By repeating the restore, the operator allows replacing that
-            // view.
-            Guid replaceableTag = File.Exists(file) ? Read(file).Refused : Guid.Empty;
+            // If the file exists, the operator repeats a restore. The node's last start may have refused to replace the
+            // voters' view. By repeating the restore, the operator allows the next start to replace that view.
+            Guid replaceableTag = File.Exists(file) ? Read(file).RefusedTag : Guid.Empty;
             if (replaceableTag == Guid.Empty)
             {
                 // No start has refused a view. The restore may replace the last view that this node's voter saved.
@@ -113,7 +111,7 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         CancellationToken stop
     )
     {
-        SignsOfLife reportsBefore = await voter.Metadata.GetSignsAsync();
+        SignsOfLife signsBefore = await voter.Metadata.GetSignsAsync();
         await Task.Delay(ObservationTime, TimeProvider.System, stop);
         MetadataValue metadata = await voter.Metadata.GetAsync();
         Guid currentTag = metadata.View.Tag;
@@ -129,14 +127,14 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
             throw RecordRefusal($"{stored.View?.Primary.Name} was elected just now");
         }
 
-        if (await FindLiveMasterAsync(reportsBefore, stored.View) is { } master)
+        if (await FindLiveMasterAsync(signsBefore, stored.View) is { } master)
         {
             throw RecordRefusal($"the master {master.Name} runs with its data");
         }
 
-        // The cluster has newer data if the stored view is no longer the replaceable one (restore.Known), and a write
-        // was committed after the time of the restore (restore.Restored).
-        if (currentTag != restore.Known && stored.Committed.At > restore.Restored)
+        // The cluster has newer data if the stored view is no longer the replaceable one, and a write was committed
+        // after the restore.
+        if (currentTag != restore.ReplaceableTag && stored.Committed.At > restore.RestoredAt)
         {
             throw RecordRefusal($"its last write is from {stored.Committed.At.UtcDateTime:u}");
         }
@@ -147,7 +145,7 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         // repeated restore to replace this view.
         ConfigurationException RecordRefusal(string reason)
         {
-            Write(file, restore with { Refused = currentTag });
+            Write(file, restore with { RefusedTag = currentTag });
             return new ConfigurationException(
                 $"A backup was restored here, but the cluster has newer data: {reason}. "
                     + "To keep that, run 'diststore restore --empty' here and start this node, which then copies it. "
@@ -187,28 +185,36 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         }
     }
 
-    // Returns an in-sync master whose latest sign of life is not yet in reportsBefore, or null. The times in the
-    // reports are not compared with this machine's clock, because the clocks may be wrong.
-    private async Task<MasterId?> FindLiveMasterAsync(SignsOfLife reportsBefore, MasterView? view)
+    // Returns an in-sync master whose latest sign of life is not yet in signsBefore, or null. The times in the
+    // signs are not compared with this machine's clock, because the clocks may be wrong.
+    private async Task<MasterId?> FindLiveMasterAsync(SignsOfLife signsBefore, MasterView? view)
     {
-        SignsOfLife reportsNow = await voter.Metadata.GetSignsAsync();
-        SignOfLife[] newReports = [.. reportsNow.Latest.Except(reportsBefore.Latest)];
-        return view?.InSyncSet.FirstOrDefault(master => newReports.Any(report => report.StoreId == master.StoreId));
+        SignsOfLife signsNow = await voter.Metadata.GetSignsAsync();
+        SignOfLife[] newSigns = [.. signsNow.Latest.Except(signsBefore.Latest)];
+        return view?.InSyncSet.FirstOrDefault(master => newSigns.Any(sign => sign.StoreId == master.StoreId));
     }
 
     public override ValueTask DisposeAsync() => voter.DisposeAsync();
 
-    /// <summary>The content of the file that a restore leaves for the next start.</summary>
+    /// <summary>
+    /// The content of the file that a restore leaves for the next start. A <em>tag</em> is a random id that changes
+    /// with each write of the voters' view.
+    /// </summary>
     /// <param name="View">The view with the restored store as the only master.</param>
-    /// <param name="Restored">The time of the restore.</param>
-    /// <param name="Known">
+    /// <param name="RestoredAt">The time of the restore.</param>
+    /// <param name="ReplaceableTag">
     /// The tag of the view that the restore may replace. If the voters' view still has this tag, they have recorded no
     /// write since the restore.
     /// </param>
-    /// <param name="Refused">
+    /// <param name="RefusedTag">
     /// The tag of the view that <see cref="EnsureNoNewerDataAsync"/> refused to replace; empty without a refusal.
     /// </param>
-    private sealed record FirstView(MasterView View, DateTimeOffset Restored, Guid Known, Guid Refused = default);
+    private sealed record FirstView(
+        MasterView View,
+        [property: JsonPropertyName("Restored")] DateTimeOffset RestoredAt,
+        [property: JsonPropertyName("Known")] Guid ReplaceableTag,
+        [property: JsonPropertyName("Refused")] Guid RefusedTag = default
+    );
 
     [JsonSerializable(typeof(FirstView))]
     private sealed partial class FirstViewJson : JsonSerializerContext;

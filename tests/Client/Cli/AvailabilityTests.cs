@@ -37,7 +37,7 @@ public sealed class AvailabilityTests
         ),
         (Healthy with { View = Healthy.View! with { IsContested = true } }, WriteRefusal.HistoryContested, ["a", "b"]),
         (Healthy with { InSync = [], HasLiveMasterStore = false, Primary = null }, WriteRefusal.MastersMissing, []),
-        (Healthy with { InSync = [], Primary = null, MissingMaster = "b" }, WriteRefusal.ViewLost, []),
+        (Healthy with { InSync = [], Primary = null, AwaitedMaster = "b" }, WriteRefusal.ViewLost, []),
         (
             Healthy with
             {

@@ -171,13 +171,13 @@ public sealed class AuditTests : IDisposable
         var limit = new RefusalLimit(_time, TimeSpan.FromSeconds(1));
         int admitted = Enumerable
             .Range(0, 3 * RefusalLimit.MaxAddresses)
-            .Count(i => limit.TryAdmit(new IPAddress(i + 1), out _));
+            .Count(i => limit.ShouldLog(new IPAddress(i + 1), out _));
         Assert.Equal(RefusalLimit.MaxAddresses + 1, admitted);
-        Assert.False(limit.TryAdmit(new IPAddress(1), out _));
+        Assert.False(limit.ShouldLog(new IPAddress(1), out _));
         _time.AdvanceSeconds(1);
-        Assert.True(limit.TryAdmit(new IPAddress(1), out int suppressed));
+        Assert.True(limit.ShouldLog(new IPAddress(1), out int suppressed));
         Assert.Equal(1, suppressed);
-        Assert.True(limit.TryAdmit(IPAddress.Loopback, out _));
+        Assert.True(limit.ShouldLog(IPAddress.Loopback, out _));
     }
 
     private static Task<Answer> SendAsync(

@@ -119,7 +119,7 @@ public sealed record Availability(
             return WriteRefusal.MastersMissing;
         }
 
-        if (observation.MissingMaster is not null)
+        if (observation.AwaitedMaster is not null)
         {
             return WriteRefusal.ViewLost;
         }

@@ -88,7 +88,7 @@ public sealed record ClusterObservation
     public bool IsViewLost { get; init; }
 
     /// <summary>The name of the master that must reply before the registry restores a lost view.</summary>
-    public string? MissingMaster { get; init; }
+    public string? AwaitedMaster { get; init; }
 
     /// <summary>
     /// The store whose node may not become the primary, because the store lacks acknowledged writes;

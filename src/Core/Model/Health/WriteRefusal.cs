@@ -103,7 +103,7 @@ internal static class RefusalText
                 $"no in-sync master is alive ({inSync}): {OfDamage(node, observation.LostByDamage)}",
             WriteRefusal.MastersMissing => $"no in-sync master is alive ({inSync})",
             WriteRefusal.ViewLost => "the registry has lost the view of the masters, "
-                + $"and needs {observation.MissingMaster} to restore it: start that node",
+                + $"and needs {observation.AwaitedMaster} to restore it: start that node",
             WriteRefusal.StoreIsOlder => $"{observation.OlderStore}",
             WriteRefusal.PrimarySilent when observation.Registry != RegistryState.Working =>
                 $"{primary} does not answer, and no master can take over: {OfRegistry(observation)}",

@@ -83,7 +83,7 @@ public enum MessageOutcome
     Unavailable = 1,
 
     /// <summary>
-    /// The primary holds too many messages or links, or a newer request has overtaken this one. Nothing was done.
+    /// The primary holds too many messages or links, or a newer request has overtaken the request. Nothing was done.
     /// </summary>
     Refused = 2,
 

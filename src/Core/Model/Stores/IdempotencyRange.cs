@@ -22,7 +22,9 @@ public readonly record struct IdempotencyRange(long Count = 0, long ExpiredThrou
 /// <param name="IsShort">True if the purge removes short-lived records, false for the other kind.</param>
 /// <param name="After">The sequence up to which earlier purges have removed the records.</param>
 /// <param name="End">The last sequence to remove.</param>
-/// <param name="IsEmpty">True if the store has no records of this kind, so that no scan is needed.</param>
+/// <param name="IsEmpty">
+/// True if the store has no records of the kind that <paramref name="IsShort"/> selects, so that no scan is needed.
+/// </param>
 public readonly record struct IdempotencyPurge(bool IsShort, long After, long End, bool IsEmpty)
 {
     /// <summary>Returns whether a row key belongs to a record of the kind that this purge removes.</summary>

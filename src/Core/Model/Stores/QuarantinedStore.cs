@@ -13,7 +13,7 @@ public enum QuarantineReason
     LostWrites = 1,
 
     /// <summary>
-    /// A repaired or restored store replaces this one. The replaced store is deleted at once, but its local-only
+    /// A repaired or restored store replaces the store. The replaced store is deleted at once, but its local-only
     /// entries are kept.
     /// </summary>
     Replaced = 2,

@@ -25,7 +25,7 @@ internal enum DatagramType : byte
     Invalidation = 5,
 
     /// <summary>A response: the sender has local-only entries, but not this key.</summary>
-    NoneLocal = 6,
+    LacksLocalKey = 6,
 }
 
 /// <summary>A parsed datagram. <see cref="DatagramCodec"/> describes the format.</summary>

@@ -181,7 +181,8 @@ internal static class DatagramCodec
         bool isValid = parsed.Type switch
         {
             DatagramType.WhoHas => TryReadWhoHas(body, ref parsed),
-            DatagramType.Have or DatagramType.HaveLocal or DatagramType.None or DatagramType.NoneLocal => body.IsEmpty,
+            DatagramType.Have or DatagramType.HaveLocal or DatagramType.None or DatagramType.LacksLocalKey =>
+                body.IsEmpty,
             DatagramType.Invalidation => TryReadInvalidation(body, ref parsed),
             _ => false,
         };

@@ -52,7 +52,7 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
         int nextHolder = 0;
         while (true)
         {
-            unanswered.RemoveAll(query.HasNoneLocal);
+            unanswered.RemoveAll(query.LacksLocalKey);
             if (nextHolder < query.LocalHolders.Count)
             {
                 string holder = query.LocalHolders[nextHolder];

@@ -72,8 +72,8 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
             case DatagramType.HaveLocal:
                 query.AddLocalHolder(sender);
                 break;
-            case DatagramType.NoneLocal:
-                query.AddNoneLocal(sender);
+            case DatagramType.LacksLocalKey:
+                query.AddNodeLackingLocalKey(sender);
                 break;
             case DatagramType.None:
                 query.OnMasterHasNone();

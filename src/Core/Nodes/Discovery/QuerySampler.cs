@@ -8,7 +8,7 @@ namespace Diststore.Core.Nodes.Discovery;
 /// <param name="Self">The id that this node has in datagrams, see <see cref="DatagramCodec.SenderOf"/>.</param>
 /// <param name="MaxHash">The node handles queries with at most this hash; <see cref="uint.MaxValue"/> for all.</param>
 /// <param name="HoldsLocalOnly">
-/// True if the node has local-only entries. It then handles every query that includes such entries.
+/// True if the node has local-only entries. It then handles every query that also searches local-only entries.
 /// </param>
 internal readonly record struct QuerySampler(ulong Self, uint MaxHash, bool HoldsLocalOnly)
 {

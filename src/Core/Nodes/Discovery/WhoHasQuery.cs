@@ -12,7 +12,7 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
 
     private readonly Queue<string> _holders = new();
     private readonly List<string> _localHolders = [];
-    private readonly HashSet<string> _nodesWithoutLocalEntry = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _nodesLackingLocalKey = new(StringComparer.Ordinal);
     private TaskCompletionSource? _nextResponse;
     private long _sentAt = sentAt;
 
@@ -20,7 +20,7 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
 
     public string Key => key;
 
-    /// <summary>True if the query includes local-only entries.</summary>
+    /// <summary>True if the query also searches local-only entries.</summary>
     public bool IncludesLocalOnly => includesLocalOnly;
 
     /// <summary>
@@ -67,11 +67,11 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
     }
 
     /// <summary>Records a node's response that it has local-only entries, but not this key.</summary>
-    public void AddNoneLocal(string node)
+    public void AddNodeLackingLocalKey(string node)
     {
         // The primary never lists more than MaxListedHolders nodes with local-only entries. Dropping further responses
         // is harmless, because LocalSearch calls each node whose response is not recorded here.
-        if (_nodesWithoutLocalEntry.Count < LocalEntriesDirectory.MaxListedHolders && _nodesWithoutLocalEntry.Add(node))
+        if (_nodesLackingLocalKey.Count < LocalEntriesDirectory.MaxListedHolders && _nodesLackingLocalKey.Add(node))
         {
             MarkAnsweredAndWakeReader();
         }
@@ -86,7 +86,7 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
     public bool TryDequeueHolder(out string node) => _holders.TryDequeue(out node!);
 
     /// <summary>Returns whether a node has responded that it does not have the key as a local-only entry.</summary>
-    public bool HasNoneLocal(string node) => _nodesWithoutLocalEntry.Contains(node);
+    public bool LacksLocalKey(string node) => _nodesLackingLocalKey.Contains(node);
 
     /// <summary>Waits for a response. Returns false if the query was last sent longer ago than the timeout.</summary>
     public async Task<bool> WaitAsync(TimeSpan timeout, TimeProvider time, CancellationToken cancellationToken)

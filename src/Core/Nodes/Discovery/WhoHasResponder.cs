@@ -55,7 +55,7 @@ internal sealed class WhoHasResponder(
         else if (query.IncludingLocalOnly && context.Store.State.LocalEntries > 0)
         {
             // A node without local-only entries stays silent, because LocalSearch does not wait for it.
-            channel.SendResponse(sender, id, DatagramType.NoneLocal);
+            channel.SendResponse(sender, id, DatagramType.LacksLocalKey);
         }
 
         if (age is null && roleManager.ReadSource.IsFromStore)

@@ -52,7 +52,7 @@ internal sealed class ClusterObserver(
 
     // All views up to this epoch existed before the registry's last reply. So if the reply had no view, the registry
     // has lost them. A view with a higher epoch is not lost: the registry may have stored it after the reply.
-    private long _epochCoveredByRegistryReply;
+    private long _maxEpochBeforeRegistryReply;
     private string? _loggedConflict;
     private bool _wasPrimarySilent; // at the last update
 
@@ -77,8 +77,8 @@ internal sealed class ClusterObserver(
 
     /// <summary>
     /// The nodes that replied in the last round; <see langword="null"/> if that round is too long ago. The registry
-    /// uses this list when it chooses its own host or a learner. These must reach the primary directly, so a reply
-    /// through a relay does not count.
+    /// uses this list when it chooses its own host or a learner. The chosen node must reach the primary directly, so a
+    /// reply through a relay does not count.
     /// </summary>
     public MasterId[]? ReachedNodes =>
         context.Time.GetElapsedTime(_lastRoundStartedAt) < MaxAgeOfReachedNodes ? _reachedNodes : null;
@@ -143,14 +143,16 @@ internal sealed class ClusterObserver(
         }
 
         // If the registry has lost the view, a new node learns it only from other nodes.
-        MasterView? view = views.Newest ?? replies.Select(static reply => reply.View).MaxBy(static view => view?.Epoch);
+        MasterView? view = views.Newest;
+        view ??= replies.Select(static reply => reply.View).MaxBy(static reported => reported?.Epoch);
         _epochAtLastUpdate = view?.Epoch ?? 0;
         HashSet<Guid> repliedStoreIds = [.. replies.Select(static reply => reply.Id.StoreId)];
         MasterId[] inSyncSet = [.. view?.InSyncSet ?? []];
 
-        // The registry has lost the view if the view existed before a reply in which the registry had none.
+        // The registry's last reply may have had no view, or may have named a master that the registry needs to restore
+        // the view. In both cases the registry has lost this node's view, if that view existed before the reply.
         bool registryLacksUsableView = _registryHasNoView || _awaitedMaster is not null;
-        bool isViewLost = registryLacksUsableView && view?.Epoch <= _epochCoveredByRegistryReply;
+        bool isViewLost = registryLacksUsableView && view?.Epoch <= _maxEpochBeforeRegistryReply;
         LogConflict(conflict);
         _primaryReply = replies.FirstOrDefault(reply => reply.Id == view?.Primary);
         VoterReport[] voters =
@@ -188,7 +190,7 @@ internal sealed class ClusterObserver(
                 DamagedNode = replyWithDamagedStore?.Id.Name,
                 LostByDamage = replyWithDamagedStore?.LostByDamage,
                 IsViewLost = isViewLost,
-                MissingMaster = isViewLost ? _awaitedMaster : null,
+                AwaitedMaster = isViewLost ? _awaitedMaster : null,
                 OlderStore = _refusedOlderStore,
                 Primary = primaryProblems,
                 Voters = VoterReport.Merge(voters).Voters,
@@ -287,14 +289,15 @@ internal sealed class ClusterObserver(
         _refusedOlderStore = report.OlderStore;
         if (report.AwaitedMaster is null)
         {
-            // The reply covers only the views from before the call. A view that appeared during the call may be the
-            // cluster's first view, which the registry stored after its reply.
-            _epochCoveredByRegistryReply = epochBeforeCall;
+            // Only the views from before the call are certainly older than the reply. A view that appeared during the
+            // call may be the cluster's first view, which the registry stored after its reply.
+            _maxEpochBeforeRegistryReply = epochBeforeCall;
         }
         else
         {
-            // The registry waits for a master only while it restores a lost view. So the reply covers every known view.
-            _epochCoveredByRegistryReply = views.Newest?.Epoch ?? long.MaxValue;
+            // The registry waits for a master only while it restores a lost view. So every known view counts as older
+            // than the reply.
+            _maxEpochBeforeRegistryReply = views.Newest?.Epoch ?? long.MaxValue;
         }
     }
 

@@ -20,10 +20,10 @@ internal sealed class GatewayInvalidationPoller(
     Func<GatewayInvalidationRequest, TimeSpan, Task<GatewayInvalidationReply?>> poll
 )
 {
-    // These divide the staleness bound. A node may delay its reply for 1/4 of the bound, and the data in the reply may
-    // be 1/3 of the bound old. The copies are oldest just before a reply arrives. Their age is then the previous poll's
-    // wait (1/4), plus the age in the previous reply (1/3), plus this poll's wait (1/4). The remaining 1/6 of the bound
-    // is for the network.
+    // The two constants below divide the staleness bound. A node may delay its reply for 1/4 of the bound, and the data
+    // in the reply may be 1/3 of the bound old. The copies are oldest just before a reply arrives. Their age is then
+    // the previous poll's wait (1/4), plus the age in the previous reply (1/3), plus this poll's wait (1/4). The
+    // remaining 1/6 of the bound is for the network.
     private const int PollWaitDivisor = 4;
     private const int NodeDataAgeDivisor = 3;
 

@@ -66,7 +66,7 @@ internal sealed class WritePath(
             lastReply = null; // this node is stopping or has failed
         }
 
-        // These refusals say only that the last attempt was not done. If an earlier attempt may have been done, the
+        // A refusal says only that the last attempt was not done. If an earlier attempt may have been done, the
         // outcome stays unknown.
         bool wasRefused = lastReply?.Status is WriteOutcome.Unavailable or WriteOutcome.Busy or WriteOutcome.Outdated;
         if (lastReply is null || wasRefused)

@@ -64,7 +64,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
             if (_lastPass?.Result.Difference is { } difference)
             {
                 yield return $"its store is not intact: {difference}; "
-                    + "it syncs again as soon as a scrub finds another master in sync intact";
+                    + "it syncs again as soon as a scrub finds that the store of another in-sync master is intact";
             }
 
             if (_differsFromPrimary && roleManager.Role is (NodeRole.Secondary or NodeRole.Learner))
@@ -198,10 +198,20 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     // `after`.
     private async Task<MasterId?> FindIntactMasterAsync(LogPosition after = default)
     {
-        MasterView? view = roleManager.Views.Active;
-        foreach (MasterId master in view?.InSyncSet ?? [])
+        if (roleManager.Views.Active is not { } view)
         {
-            if (master.StoreId == context.Self.StoreId || view!.History != context.Store.State.History)
+            return null;
+        }
+
+        foreach (MasterId master in view.InSyncSet)
+        {
+            if (master.StoreId == context.Self.StoreId)
+            {
+                continue;
+            }
+
+            // A master of another history may lack data of this node's store.
+            if (view.History != context.Store.State.History)
             {
                 continue;
             }

@@ -15,8 +15,8 @@ internal sealed class OpeningConnection : IDisposable
         Connection = connection;
         _timeout = new CancellationTokenSource(timeout, time);
         _abort = _timeout.Token.UnsafeRegister(
-            static connection =>
-                ((ConnectionContext)connection!).Abort(new ConnectionAbortedException("the handshake took too long")),
+            static state =>
+                ((ConnectionContext)state!).Abort(new ConnectionAbortedException("the handshake took too long")),
             connection
         );
         connection.Features.Set(this);

@@ -15,7 +15,7 @@ internal sealed partial class TlsRefusals(TimeProvider time, ILogger<TlsRefusals
     public void Log(EndPoint? client, string problem)
     {
         // RefusalLimit counts per address. All clients are passed as IPAddress.None, so they share one limit.
-        if (_refusals.TryAdmit(IPAddress.None, out _))
+        if (_refusals.ShouldLog(IPAddress.None, out _))
         {
             LogRefused(client, problem);
         }

@@ -25,7 +25,7 @@ internal sealed class ChangeFeed(
     );
 
     private readonly ChangePageCache _pageCache = new(options, time, stopping);
-    private readonly Lock _gate = new(); // lock order: this one first, then the lock inside _pageCache
+    private readonly Lock _gate = new(); // lock order: _gate first, then the lock inside _pageCache
     private readonly Dictionary<ReadKey, SharedRead> _reads = []; // guarded by _gate
 
     /// <summary>The memory of all pages, in bytes.</summary>

@@ -32,7 +32,7 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
         if (start.Outcome != BackupOutcome.Started)
         {
             bool isBusy = start.Outcome == BackupOutcome.Busy;
-            string type = isBusy ? ProblemType.Busy : ProblemType.NotKnown;
+            string type = isBusy ? ProblemType.Busy : ProblemType.ReadUnavailable;
             string detail = isBusy ? "too many backups are running; try again later" : "no in-sync master responds";
             await ResponseWriter.WriteUnavailableAsync(context, type, detail, start.Node);
             return;

@@ -173,7 +173,11 @@ internal sealed partial class ChangeRoutes(
             // The client disconnected, the stream was evicted, or this process is stopping. The text below names only
             // the stop, because after the other two causes no client reads the text: the client is gone, or the
             // response has started and WriteUnavailableAsync aborts it.
-            await ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, "this process is stopping");
+            await ResponseWriter.WriteUnavailableAsync(
+                context,
+                ProblemType.ReadUnavailable,
+                "this process is stopping"
+            );
         }
         finally
         {
@@ -242,7 +246,7 @@ internal sealed partial class ChangeRoutes(
                 Node: result.Node
             ),
             ChangesOutcome.Unavailable => ApiProblem.Unavailable(
-                ProblemType.NotKnown,
+                ProblemType.ReadUnavailable,
                 result.Detail ?? "no primary responds",
                 result.Node
             ),

@@ -37,7 +37,7 @@ internal sealed class EventRoutes(IClusterEvents events)
         bool hasNodeAnswered = latest.Node.Length > 0;
         if (!hasNodeAnswered)
         {
-            await ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, "no node responds");
+            await ResponseWriter.WriteUnavailableAsync(context, ProblemType.ReadUnavailable, "no node responds");
             return;
         }
 

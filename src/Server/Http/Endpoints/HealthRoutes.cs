@@ -44,7 +44,7 @@ internal sealed class HealthRoutes(INodeAccess nodes) : IHealthCheck
         string text = report.Entries.Values.FirstOrDefault().Description ?? "ok";
         if (report.Status == HealthStatus.Unhealthy)
         {
-            return ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, text);
+            return ResponseWriter.WriteUnavailableAsync(context, ProblemType.ReadUnavailable, text);
         }
 
         byte[] body = Encoding.UTF8.GetBytes(text + "\n");

@@ -116,7 +116,7 @@ internal sealed class ListRoutes(IDiststore diststore)
         ListResult page = await diststore.ListAsync(query, context.RequestAborted);
         if (!page.IsAvailable)
         {
-            string type = page.IsBusy ? ProblemType.Busy : ProblemType.NotKnown;
+            string type = page.IsBusy ? ProblemType.Busy : ProblemType.ReadUnavailable;
             string detail = page.Detail ?? "no master can list keys now";
             await ResponseWriter.WriteUnavailableAsync(context, type, detail, page.Node);
             return;

@@ -73,7 +73,11 @@ internal sealed class NodeKeyRoutes(
             // The client disconnected or reads nothing, or this process is stopping. The text below names only the
             // stop, because a client that has disconnected or reads nothing never sees the text. If the response has
             // started, WriteUnavailableAsync aborts the connection instead.
-            await ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, "this process is stopping");
+            await ResponseWriter.WriteUnavailableAsync(
+                context,
+                ProblemType.ReadUnavailable,
+                "this process is stopping"
+            );
         }
         finally
         {
@@ -159,7 +163,7 @@ internal sealed class NodeKeyRoutes(
             return ApiProblem.UnknownNode(node);
         }
 
-        string type = failed.Outcome == KeysOutcome.Busy ? ProblemType.Busy : ProblemType.NotKnown;
+        string type = failed.Outcome == KeysOutcome.Busy ? ProblemType.Busy : ProblemType.ReadUnavailable;
         string? reason = failed.Detail ?? nodes.NotReadyReason;
         return ApiProblem.Unavailable(type, reason ?? "the node does not respond");
     }

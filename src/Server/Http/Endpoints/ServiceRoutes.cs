@@ -84,7 +84,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
         if (status.Nodes.Length == 0)
         {
             string detail = nodes.NotReadyReason ?? "no node responds";
-            await ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, detail);
+            await ResponseWriter.WriteUnavailableAsync(context, ProblemType.ReadUnavailable, detail);
             return;
         }
 

@@ -17,7 +17,7 @@ internal sealed class StatsRoutes(IClusterStats cluster)
 
     private static readonly ApiProblem NoNodeResponds = new(
         StatusCodes.Status503ServiceUnavailable,
-        ProblemType.NotKnown,
+        ProblemType.ReadUnavailable,
         "no node responds"
     );
 

@@ -59,7 +59,7 @@ internal sealed partial class ErrorMiddleware(
                 // The node has logged the failure and is stopping.
                 return new ApiProblem(
                     StatusCodes.Status503ServiceUnavailable,
-                    request.IsRead() ? ProblemType.NotKnown : ProblemType.OutcomeUnknown,
+                    request.IsRead() ? ProblemType.ReadUnavailable : ProblemType.OutcomeUnknown,
                     "this node's store has failed, so the outcome of the request is unknown; ask another node"
                 );
             default:

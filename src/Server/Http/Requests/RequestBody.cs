@@ -154,7 +154,7 @@ internal static class RequestBody
     {
         await using CancellationTokenRegistration tooSlow = lease
             .EnforceMinimumRate()
-            .UnsafeRegister(static reader => ((PipeReader)reader!).CancelPendingRead(), reader);
+            .UnsafeRegister(static state => ((PipeReader)state!).CancelPendingRead(), reader);
         return await reader.ReadAsync();
     }
 }

@@ -76,7 +76,7 @@ internal static class ProblemType
     public const string OutcomeUnknown = "outcome-unknown";
 
     /// <summary>503 on a read: no node that knows the current value responded.</summary>
-    public const string NotKnown = "not-known";
+    public const string ReadUnavailable = "not-known";
 
     /// <summary>503: a limit was reached, and nothing was done.</summary>
     public const string Busy = "busy";
@@ -95,5 +95,5 @@ internal static class ProblemType
     /// <summary>
     /// Returns true for the codes that say that the request had no effect and that a later attempt can succeed.
     /// </summary>
-    public static bool IsTransient(string type) => type is NothingDone or NotKnown or Busy;
+    public static bool IsTransient(string type) => type is NothingDone or ReadUnavailable or Busy;
 }

@@ -159,7 +159,7 @@ internal sealed class ReadResponseWriter(ServerOptions options)
                 result.Node
             ),
             _ => ApiProblem.Unavailable(
-                ProblemType.NotKnown,
+                ProblemType.ReadUnavailable,
                 result.Detail ?? "no node that knows the value responded",
                 result.Node
             ),

@@ -107,7 +107,7 @@ internal static class ResponseWriter
     public static CancellationTokenRegistration AbortIfTooSlow(HttpContext context, MemoryLease lease)
     {
         CancellationToken tooSlow = lease.EnforceMinimumRate();
-        return tooSlow.UnsafeRegister(static context => ((HttpContext)context!).Abort(), context);
+        return tooSlow.UnsafeRegister(static state => ((HttpContext)state!).Abort(), context);
     }
 
     private static ApiProblem ToProblem(in WriteResult result, string? requestedNode) =>

@@ -10,14 +10,14 @@ namespace Diststore.Silo.Settings.Sections;
 internal sealed record NodeClusterOptions : ClusterOptions, IValidatableObject
 {
     /// <summary>
-    /// The nodes that keep the membership and the masters' view, the same list everywhere. Without it, the process is a
-    /// cluster.
+    /// The nodes that keep the membership and the masters' view, the same list everywhere. If the list is empty, this
+    /// process forms a cluster on its own.
     /// </summary>
     /// <value>1, 3 or 5 nodes with commas between them, each as host or host:port</value>
     public CommaList Join { get; set; } = [];
 
     /// <summary>
-    /// The port where a node of Cluster:Join answers the others. Entries without a port have this one.
+    /// The port where a node of Cluster:Join answers the others. It applies to each node that is listed without a port.
     /// </summary>
     /// <value>a port</value>
     [Range(1, IPEndPoint.MaxPort)]
@@ -25,22 +25,23 @@ internal sealed record NodeClusterOptions : ClusterOptions, IValidatableObject
 
     public IEnumerable<ValidationResult> Validate(ValidationContext validationContext)
     {
-        int distinctHosts = Join.Where(IsHost).Distinct(StringComparer.OrdinalIgnoreCase).Count();
-        bool areAllValidAndDistinct = distinctHosts == Join.Count;
-        if (!areAllValidAndDistinct || distinctHosts is not (0 or 1 or 3 or 5))
+        int distinctAddresses = Join.Where(IsAddress).Distinct(StringComparer.OrdinalIgnoreCase).Count();
+        bool areAllValidAndDistinct = distinctAddresses == Join.Count;
+        if (!areAllValidAndDistinct || distinctAddresses is not (0 or 1 or 3 or 5))
         {
             yield return new("It takes 1, 3 or 5 nodes, as host or host:port, with commas.", [nameof(Join)]);
         }
     }
 
-    private static bool IsHost(string entry)
+    // An address is host or host:port.
+    private static bool IsAddress(string text)
     {
-        int colon = entry.LastIndexOf(':');
+        int colon = text.LastIndexOf(':');
         if (colon <= 0)
         {
-            return Uri.CheckHostName(entry) is UriHostNameType.Dns or UriHostNameType.IPv4;
+            return Uri.CheckHostName(text) is UriHostNameType.Dns or UriHostNameType.IPv4;
         }
 
-        return ushort.TryParse(entry[(colon + 1)..], NumberStyles.None, provider: null, out ushort port) && port > 0;
+        return ushort.TryParse(text[(colon + 1)..], NumberStyles.None, provider: null, out ushort port) && port > 0;
     }
 }
