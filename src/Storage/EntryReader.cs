@@ -168,7 +168,6 @@ internal sealed class EntryReader : IDisposable
     {
         ArgumentNullException.ThrowIfNull(keys);
 
-
         // Keeps the engine open while the snapshot exists.
         _engine.Enter();
         try

@@ -1,4 +1,3 @@
-using Diststore.Core.Replication.Primary;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
@@ -6,6 +5,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
 using Diststore.Core.Nodes.Reads;
 using Diststore.Core.Replication;
+using Diststore.Core.Replication.Primary;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -19,6 +19,7 @@ public sealed class StrongReadTests : IAsyncLifetime
     private static readonly ReadOptions Strong = new(IsStrong: true);
 
     private readonly FailingStore _store = new();
+    private readonly TestTime _time = new();
     private readonly FakePair _pair = new();
     private readonly ConcurrentQueue<TaskCompletionSource<MasterReply>> _asked = new();
     private readonly Guid _history = Guid.NewGuid();
@@ -35,21 +36,7 @@ public sealed class StrongReadTests : IAsyncLifetime
             new ChangePage([], 1, IsComplete: true, entry.Version, new EpochHistory([new EpochStart(1, 1)]), 0)
         );
 
-        // Calls time out only after the tests.
-        _node = new Node(
-            new NodeSettings
-            {
-                Name = OneNode.Name,
-                ReplyTimeout = TimeSpan.FromHours(1),
-                MaxStaleness = TimeSpan.FromHours(1),
-            },
-            _store,
-            _pair,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
+        _node = CreateNode();
         _pair.OnConfirm = _ =>
         {
             if (!_isHeld)
@@ -71,29 +58,96 @@ public sealed class StrongReadTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_read_needs_a_verification_that_begins_after_it()
+    public async Task Under_the_lease_a_read_does_not_wait()
     {
         await StartAsync(withSecondary: true);
-        Task<ReadResult> first = _node.GetAsync("key", Strong).AsTask();
-        TaskCompletionSource<MasterReply> earlier = await AskedAsync();
+        _time.Advance(ReadLease.Duration - TimeSpan.FromTicks(1));
 
-        Task<ReadResult>[] later = [.. Enumerable.Range(0, 10).Select(_ => _node.GetAsync("key", Strong).AsTask())];
-        earlier.SetResult(new MasterReply(true, null));
+        Task<ReadResult> found = _node.GetAsync("key", Strong).AsTask();
+        Task<ReadResult> missing = _node.GetAsync("none", Strong).AsTask();
+        Task<MultiGetResult> many = _node.ReadManyAsync(new MultiGetRequest(["key", "none"], Strong)).AsTask();
 
-        Assert.Equal(ReadOutcome.Found, (await first.WaitAsync(Deadline)).Outcome);
+        Assert.True(found.IsCompleted && missing.IsCompleted && many.IsCompleted);
+        Assert.Equal((ReadOutcome.Found, ReadOutcome.NotFound), ((await found).Outcome, (await missing).Outcome));
+        Assert.Equal(["key", null], (await many).Entries.Select(static entry => entry?.Key));
+    }
+
+    [Fact]
+    public async Task Reads_renew_the_lease_once_and_it_counts_from_the_question()
+    {
+        await StartAsync(withSecondary: true);
+        _time.Advance(ReadLease.Duration / 2);
+        await _node.GetAsync("key", Strong);
+        await _node.GetAsync("key", Strong);
+        TaskCompletionSource<MasterReply> renewal = await AskedAsync();
+        Assert.Empty(_asked);
+
+        // The first lease has ended, so this read waits for the renewal. The late reply must not answer it.
+        _time.Advance(ReadLease.Duration);
+        Task<ReadResult> read = _node.GetAsync("key", Strong).AsTask();
+        renewal.SetResult(new MasterReply(true, null));
         TaskCompletionSource<MasterReply> next = await AskedAsync();
-        Assert.DoesNotContain(later, static read => read.IsCompleted);
+
+        Assert.False(read.IsCompleted);
         next.SetResult(new MasterReply(true, null));
-        Assert.All(await Task.WhenAll(later).WaitAsync(Deadline), static read =>
-            Assert.Equal(ReadOutcome.Found, read.Outcome)
-        );
-        Assert.Empty(_asked); // one verification was enough for all
+        Assert.Equal(ReadOutcome.Found, (await read.WaitAsync(Deadline)).Outcome);
+    }
+
+    [Fact]
+    public async Task The_lease_ends_with_the_view()
+    {
+        await StartAsync(withSecondary: true);
+
+        await _node.AnnounceAsync(_pair.View! with { Epoch = 3 });
+
+        Assert.False(_node.GetAsync("key", Strong).AsTask().IsCompleted);
+    }
+
+    [Fact]
+    public async Task The_refusal_of_a_write_does_not_rest_on_the_lease()
+    {
+        await StartAsync(withSecondary: true);
+
+        Task<WriteResult> write = _node.WriteAsync(new Write("key", [2], Condition: Condition.Absent)).AsTask();
+        TaskCompletionSource<MasterReply> asked = await AskedAsync();
+
+        Assert.False(write.IsCompleted);
+        asked.SetResult(new MasterReply(true, null));
+        Assert.Equal(WriteOutcome.ConditionFailed, (await write.WaitAsync(Deadline)).Outcome);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_new_primary_waits_for_a_lease_that_it_may_have_granted(bool hasRestarted)
+    {
+        var asSecondary = new MasterView(2, _history, _pair.Primary, _node.Id, OtherInSync: true);
+        if (hasRestarted)
+        {
+            await _store.AdoptAsync(asSecondary, asPrimary: false);
+            _node = CreateNode();
+        }
+        else
+        {
+            _time.Advance(TimeSpan.FromMinutes(1));
+            Assert.True((await _node.ConfirmEpochAsync(new ConfirmRequest(asSecondary, _node.Id))).Granted);
+        }
+
+        await _node.AnnounceAsync(new MasterView(3, _history, _node.Id, Other: null, OtherInSync: false));
+        await Eventually.TrueAsync(() => _node.Role == NodeRole.Primary);
+        Task<WriteResult> write = _node.WriteAsync(new Write("key", [2])).AsTask();
+
+        Assert.False(await AnswersAsPrimaryAsync());
+        Assert.False(write.IsCompleted);
+        await _time.FireAsync(ReadLease.DurationAtAcknowledger + TimeSpan.FromMilliseconds(1));
+        Assert.True((await write.WaitAsync(Deadline)).IsAcknowledged);
     }
 
     [Fact]
     public async Task A_read_ends_with_the_node()
     {
         await StartAsync(withSecondary: true);
+        _time.Advance(ReadLease.Duration);
         Task<ReadResult> read = _node.GetAsync("key", Strong).AsTask();
         await AskedAsync();
 
@@ -107,6 +161,7 @@ public sealed class StrongReadTests : IAsyncLifetime
     public async Task A_read_ends_when_its_caller_gives_up()
     {
         await StartAsync(withSecondary: true);
+        _time.Advance(ReadLease.Duration);
         using var gone = new CancellationTokenSource();
         Task<ReadResult> read = _node.GetAsync("key", Strong, gone.Token).AsTask();
         await AskedAsync();
@@ -135,6 +190,29 @@ public sealed class StrongReadTests : IAsyncLifetime
         Assert.Equal(newer.Version, read.Entry?.Version);
     }
 
+    // Calls time out only after the tests.
+    private Node CreateNode() =>
+        new(
+            new NodeSettings
+            {
+                Name = OneNode.Name,
+                ReplyTimeout = TimeSpan.FromHours(1),
+                MaxStaleness = TimeSpan.FromHours(1),
+            },
+            _store,
+            _pair,
+            new NodeScheduler(),
+            _time,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
+
+    private async Task<bool> AnswersAsPrimaryAsync()
+    {
+        FetchReply?[] replies = await _node.FetchAsync([new FetchRequest("key", TimeSpan.Zero, IsStrong: true)]);
+        return replies[0]!.Status == FetchStatus.Found;
+    }
+
     private async Task StartAsync(bool withSecondary)
     {
         _pair.View = new MasterView(
@@ -145,10 +223,9 @@ public sealed class StrongReadTests : IAsyncLifetime
             OtherInSync: withSecondary
         );
         _node.Start();
-        await Eventually.TrueAsync(() => _node.Role == NodeRole.Primary);
 
-        // From now on the primary's data is fresh enough for an hour, so only strong reads need a verification.
-        Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("key", Strong).AsTask().WaitAsync(Deadline)).Outcome);
+        // The primary then has a lease, and its data is fresh enough for an hour.
+        await Eventually.TrueAsync(AnswersAsPrimaryAsync);
         _isHeld = true;
     }
 

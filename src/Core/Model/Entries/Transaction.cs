@@ -58,19 +58,14 @@ public sealed record Transaction(
 
     /// <summary>The approximate memory of this transaction, in bytes.</summary>
     public int SizeBytes =>
-        Operations.Sum(static operation => operation.SizeBytes)
-        + Conditions.Sum(SizeOf)
-        + Command.SizeOf(Commands);
+        Operations.Sum(static operation => operation.SizeBytes) + Conditions.Sum(SizeOf) + Command.SizeOf(Commands);
 
     /// <summary>
     /// The number of keys that the primary must read to evaluate this transaction, including the key of the idempotency
     /// record.
     /// </summary>
     public int KeyCount =>
-        Operations.Length
-        + Conditions.Length
-        + (IdempotencyToken is null ? 0 : 1)
-        + Command.CountKeys(Commands);
+        Operations.Length + Conditions.Length + (IdempotencyToken is null ? 0 : 1) + Command.CountKeys(Commands);
 
     /// <summary>True if this is a run in which no command may write. Only such runs have no idempotency token.</summary>
     public bool IsReadOnlyRun => Commands is not null && IdempotencyToken is null;

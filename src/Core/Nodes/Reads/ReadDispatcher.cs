@@ -1,13 +1,13 @@
-using Diststore.Core.Nodes.Health;
-using Diststore.Core.Storage;
-using Diststore.Core.Model.Protocol;
 using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes.Health;
 using Diststore.Core.Nodes.Polling;
 using Diststore.Core.Replication;
+using Diststore.Core.Storage;
 
 namespace Diststore.Core.Nodes.Reads;
 
@@ -206,7 +206,12 @@ internal sealed class ReadDispatcher(
 
         if (entries is not null && options.Scope == ReadScope.Replicated)
         {
-            return ValueTask.FromResult(ReadPath.NotFound(Name, TimeSpan.Zero) with { Forwarding = Forwarding.Request });
+            return ValueTask.FromResult(
+                ReadPath.NotFound(Name, TimeSpan.Zero) with
+                {
+                    Forwarding = Forwarding.Request,
+                }
+            );
         }
 
         return new ValueTask<ReadResult>(ForwardAsync(key, options, Forwarding.Request, cancellationToken));

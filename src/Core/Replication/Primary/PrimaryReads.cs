@@ -1,9 +1,9 @@
-using Diststore.Core.Storage;
-using Diststore.Core.Concurrency;
 using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Storage;
 
 namespace Diststore.Core.Replication.Primary;
 

@@ -208,7 +208,6 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
 
     // A strong read never uses a copy. NoStore keeps the read from creating a copy too.
     private static ReadOptions OptionsOf(bool isStrong) => new(IsStrong: isStrong, NoStore: isStrong);
-
 }
 
 /// <summary>The outcome of a run.</summary>
