@@ -16,8 +16,8 @@ internal static class EngineOptions
     private const int Lz4 = 4;
 
     private const uint MiB = 1 << 20;
-    private const uint TotalWriteBufferBytes = 32 * MiB; // if exceeded, the engine flushes the largest buffer
-    private const uint MaxWalBytes = 128 * MiB; // limits the replay when the store opens
+    private const long MinWriteBufferBytes = 32 * MiB;
+    private const long MaxWriteBufferBytes = 256 * MiB; // larger buffers would make the replay of the WAL too slow
     private const int MaxOpenFiles = 512;
     private const double UnflushedBloomRatio = 0.02; // size of the Bloom filter, as a share of the write buffer
 
@@ -45,8 +45,10 @@ internal static class EngineOptions
             _ => throw new ArgumentOutOfRangeException(nameof(family), family, null),
         };
 
-    public static DatabaseOptions Database()
+    /// <summary>Returns the options of the whole database. The write buffers grow with the block cache.</summary>
+    public static DatabaseOptions Database(long blockCacheBytes = 0)
     {
+        ulong writeBufferBytes = TotalWriteBufferBytes(blockCacheBytes);
         var options = new DatabaseOptions();
         nint handle = options.Handle;
         Native.rocksdb_options_set_create_if_missing(handle, 1);
@@ -63,8 +65,8 @@ internal static class EngineOptions
         // newest WAL file; the watermark file covers that one.
         Native.rocksdb_options_set_track_and_verify_wals_in_manifest(handle, 1);
         Native.rocksdb_options_set_max_open_files(handle, MaxOpenFiles);
-        Native.rocksdb_options_set_max_total_wal_size(handle, MaxWalBytes);
-        Native.rocksdb_options_set_db_write_buffer_size(handle, TotalWriteBufferBytes);
+        Native.rocksdb_options_set_max_total_wal_size(handle, 2 * writeBufferBytes); // limits the replay at a start
+        Native.rocksdb_options_set_db_write_buffer_size(handle, (nuint)writeBufferBytes);
         Native.rocksdb_options_set_max_background_compactions(handle, 2);
         Native.rocksdb_options_set_max_background_flushes(handle, 1);
         Native.rocksdb_options_set_bytes_per_sync(handle, MiB);
@@ -81,12 +83,12 @@ internal static class EngineOptions
     public static DatabaseOptions[] Families(IEnumerable<ColumnFamily> families, long blockCacheBytes)
     {
         nint cache = Native.rocksdb_cache_create_lru((nuint)blockCacheBytes);
-        DatabaseOptions[] options = [.. families.Select(family => FamilyOptions(family, cache))];
+        DatabaseOptions[] options = [.. families.Select(family => FamilyOptions(family, cache, blockCacheBytes))];
         Native.rocksdb_cache_destroy(cache); // releases only this reference; the options keep the cache alive
         return options;
     }
 
-    private static DatabaseOptions FamilyOptions(ColumnFamily family, nint cache)
+    private static DatabaseOptions FamilyOptions(ColumnFamily family, nint cache, long blockCacheBytes)
     {
         var options = new DatabaseOptions();
         nint handle = options.Handle;
@@ -117,7 +119,7 @@ internal static class EngineOptions
         bool isCompressed = family is not (ColumnFamily.Pending or ColumnFamily.Changes);
         Native.rocksdb_options_set_compression(handle, isCompressed ? Lz4 : NoCompression);
         Native.rocksdb_options_set_level_compaction_dynamic_level_bytes(handle, 1);
-        Native.rocksdb_options_set_write_buffer_size(handle, WriteBufferBytesOf(family));
+        Native.rocksdb_options_set_write_buffer_size(handle, (nuint)WriteBufferBytesOf(family, blockCacheBytes));
         Native.rocksdb_options_set_max_write_buffer_number(handle, 3);
         return options;
     }
@@ -142,13 +144,21 @@ internal static class EngineOptions
         Native.rocksdb_block_based_options_destroy(tableOptions);
     }
 
+    // The limit for the write buffers of all families. Above it, the engine flushes the largest buffer. Larger buffers
+    // mean fewer compactions.
+    private static ulong TotalWriteBufferBytes(long blockCacheBytes) =>
+        (ulong)Math.Clamp(blockCacheBytes / 4 * 3, MinWriteBufferBytes, MaxWriteBufferBytes);
+
     // Inserting is faster in a small buffer. This matters for the change index, because a learner's full sync inserts
     // sequences in random order.
-    private static uint WriteBufferBytesOf(ColumnFamily family) =>
-        family switch
+    private static ulong WriteBufferBytesOf(ColumnFamily family, long blockCacheBytes)
+    {
+        ulong total = TotalWriteBufferBytes(blockCacheBytes);
+        return family switch
         {
-            ColumnFamily.Entries or ColumnFamily.Values => 16 * MiB,
-            ColumnFamily.Changes => 4 * MiB,
-            _ => 8 * MiB,
+            ColumnFamily.Entries or ColumnFamily.Values => total / 2,
+            ColumnFamily.Changes => total / 8,
+            _ => total / 4,
         };
+    }
 }

@@ -23,7 +23,8 @@ public sealed record RocksStoreOptions
 
     /// <summary>
     /// Memory for caches in bytes, at least 1 MiB. A third is for recently read entries. The rest is RocksDB's cache
-    /// for the blocks, indexes and filters of its files. No other memory of the store grows with the number of keys.
+    /// for the blocks, indexes and filters of its files. The write buffers take half as much again, but 32 to 256 MiB. No
+    /// other memory of the store grows with the number of keys.
     /// </summary>
     public long CacheBytes { get; init; } = 64L << 20;
 

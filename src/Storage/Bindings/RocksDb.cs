@@ -130,7 +130,7 @@ internal sealed unsafe class RocksDb : IDisposable
     private static RocksDb Open(string path, long blockCacheBytes, bool isReadOnly)
     {
         ColumnFamily[] families = Enum.GetValues<ColumnFamily>(); // in the order of their numbers
-        using DatabaseOptions databaseOptions = EngineOptions.Database();
+        using DatabaseOptions databaseOptions = EngineOptions.Database(blockCacheBytes);
         DatabaseOptions[] familyOptions = EngineOptions.Families(families, blockCacheBytes);
         string[] names = [.. families.Select(EngineOptions.Name)];
         nint[] optionHandles = [.. familyOptions.Select(static options => options.Handle)];

@@ -22,7 +22,9 @@ internal sealed record DataOptions
     /// <value>a size, or 0 for no local-only entries</value>
     public ByteSize LocalMaxBytes { get; set; } = ByteSize.FromMiB(64);
 
-    /// <summary>Cache for data on disk. A master needs more memory than this: docs/performance.md.</summary>
+    /// <summary>
+    /// Cache for data on disk. A master needs half as much again for write buffers, and more: docs/performance.md.
+    /// </summary>
     [Range(typeof(ByteSize), "1 MiB", "1024 GiB")]
-    public ByteSize CacheBytes { get; set; } = ByteSize.FromMiB(64);
+    public ByteSize CacheBytes { get; set; } = ByteSize.FromMiB(256);
 }
