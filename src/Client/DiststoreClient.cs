@@ -186,7 +186,7 @@ public sealed class DiststoreClient : IDisposable
     /// Reads up to 1,000 keys from one consistent snapshot. The entry is null for a key that does not exist.
     /// </summary>
     /// <exception cref="DiststoreResponseException">
-    /// The values exceed the maximum size of a snapshot, 4 MiB.
+    /// The values exceed the maximum size of a snapshot, about 8 MiB.
     /// </exception>
     /// <exception cref="DiststoreException">The read failed.</exception>
     public Task<IReadOnlyList<DiststoreEntry?>> GetSnapshotAsync(

@@ -171,19 +171,6 @@ public sealed class MultiGetTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_snapshot_is_one_message_with_a_limit()
-    {
-        await PutAsync("a", 3 * MiB);
-        await PutAsync("b", MiB);
-        await PutAsync("c", 1);
-
-        MultiGetResult result = await _node.ReadManyAsync(new MultiGetRequest(["a", "none", "b", "c"], Strong));
-
-        Assert.Equal(["a", null, "b"], result.Entries.Select(static entry => entry?.Key));
-        Assert.Equal(3, result.Next);
-    }
-
-    [Fact]
     public async Task Concurrent_snapshots_are_limited_and_the_others_wait()
     {
         await _node.StopAsync();

@@ -375,7 +375,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         Task<MultiGetResult>[] asked =
         [
             .. Enumerable
-                .Range(0, Node.MaxMultiGets + MultiGet.MaxWaiting + 1)
+                .Range(0, (BatchLimits.MaxWaitingBatches + 1) * BatchLimits.MaxRequests)
                 .Select(_ => _node.ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(IsStrong: true))).AsTask()),
         ];
         MultiGetResult[] results = await Task.WhenAll(asked).WaitAsync(Deadline);
@@ -384,7 +384,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         );
         Assert.InRange(
             results.Count(static result => result.Read.Outcome == ReadOutcome.Unavailable),
-            Node.MaxMultiGets,
+            BatchLimits.MaxConcurrentCalls + BatchLimits.MaxRequests,
             results.Length - 1
         );
         Assert.Contains("too many", results[^1].Read.Detail, StringComparison.Ordinal);

@@ -47,6 +47,7 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
         // The new primary counts the retention of all records from zero.
         await _node.StopAsync();
         Start();
+        _time.Advance(ReadLease.DurationAtAcknowledger);
         long afterFailover = await WriteForAsync(TimeSpan.FromMinutes(4), WritesPerSecond);
 
         Assert.InRange(steady, Scaled.ShortIdempotencyMaxBytes / 4, Scaled.ShortIdempotencyMaxBytes / 2);

@@ -50,12 +50,8 @@ public sealed class StrongReadTests : IAsyncLifetime
         };
     }
 
-    // Ends the node at once, without a search for a successor.
-    public async Task DisposeAsync()
-    {
-        _store.FailsReads = true;
-        await _node.GetAsync("end");
-    }
+    // The node needs no stop: it does nothing while its clock stands still.
+    public Task DisposeAsync() => Task.CompletedTask;
 
     [Fact]
     public async Task Under_the_lease_a_read_does_not_wait()

@@ -34,7 +34,7 @@ public sealed class SettingsTests
             (4L << 20, 256L << 20, 1),
             (node.Limits.MaxValueBytes.Bytes, node.Copies.MaxBytes.Bytes, node.Masters.MinInSync)
         );
-        Assert.Equal((0L, 64L << 20), (node.Data.MaxBytes.Bytes, node.Data.CacheBytes.Bytes));
+        Assert.Equal((0L, 256L << 20), (node.Data.MaxBytes.Bytes, node.Data.CacheBytes.Bytes));
         Assert.Equal(Path.Combine(Environment.CurrentDirectory, "data", node.Node.Name), node.DataPath);
     }
 

@@ -17,9 +17,6 @@ public sealed record MultiGetRequest([property: Id(0)] string[] Keys, [property:
     /// </summary>
     public const int MaxValueBytes = 8 << 20;
 
-    /// <summary>The same limit for a strong read, whose result is one message of the primary.</summary>
-    public const int MaxSnapshotValueBytes = 4 << 20;
-
     // The maximum of Entry.SizeBytes without the value, plus 256 bytes for the longest media type.
     private const int MaxOverheadBytes = Entry.OverheadBytes + (sizeof(char) * KeyRules.MaxBytes) + 256;
 

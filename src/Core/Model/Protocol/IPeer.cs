@@ -102,7 +102,7 @@ public interface IPeer : INamedNode
 
     /// <summary>
     /// Reads up to <see cref="MultiGetRequest.MaxKeys"/> keys from one state of the primary, with up to
-    /// <see cref="MultiGetRequest.MaxSnapshotValueBytes"/> of values.
+    /// <see cref="MultiGetRequest.MaxValueBytes"/> of values.
     /// </summary>
     [Alias("ReadSnapshot"), ResponseTimeout(CallTimeouts.Limit)]
     Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query);

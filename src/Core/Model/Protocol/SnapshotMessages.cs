@@ -25,7 +25,7 @@ public enum SnapshotStatus
 /// <summary>Many keys from one state of the primary.</summary>
 /// <param name="Status">The outcome.</param>
 /// <param name="Entries">
-/// The entries of the first keys, within <see cref="MultiGetRequest.MaxSnapshotValueBytes"/>; <see langword="null"/>
+/// The entries of the first keys, within <see cref="MultiGetRequest.MaxValueBytes"/>; <see langword="null"/>
 /// for a key that does not exist.
 /// </param>
 /// <param name="Node">The node that has answered.</param>

@@ -32,7 +32,10 @@ internal sealed class SnapshotPath
         _locator = locator;
         _requests = requests;
         _limiter = limiter;
-        _batcher = new RequestBatcher<string[], SnapshotReply?>(ReadBatchAsync, Busy, locator.Timeout, context.Time);
+
+        // A batch may wait longer than one call takes. Otherwise a lost primary would look like too many reads.
+        TimeSpan maxWait = 2 * locator.Timeout;
+        _batcher = new RequestBatcher<string[], SnapshotReply?>(ReadBatchAsync, Busy, maxWait, context.Time);
     }
 
     private string Name => _context.Settings.Name;

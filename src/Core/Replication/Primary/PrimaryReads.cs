@@ -120,7 +120,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             IReadOnlyList<Entry?>? stored = context.Store.TryReadSnapshot(query.Keys);
             if (stored is null)
             {
-                long maxBytes = query.EntryBytesFor(MultiGetRequest.MaxSnapshotValueBytes);
+                long maxBytes = query.EntryBytesFor(MultiGetRequest.MaxValueBytes);
                 ManyEntries read = await context.Store.ReadSnapshotAsync(query.Keys, maxBytes);
                 stored = read.Entries;
             }
@@ -142,7 +142,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             ];
             if (expired.Length == 0)
             {
-                int fitting = MultiGetResult.CountThatFit(entries, MultiGetRequest.MaxSnapshotValueBytes);
+                int fitting = MultiGetResult.CountThatFit(entries, MultiGetRequest.MaxValueBytes);
                 return new SnapshotReply(SnapshotStatus.Read, entries[..fitting], Name);
             }
 
