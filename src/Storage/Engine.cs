@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
@@ -32,6 +33,7 @@ internal sealed class Engine : IDisposable
     private const long ClosingOffset = long.MinValue;
 
     private readonly RocksDb _db;
+    private readonly RowCache _rowCache;
     private readonly EngineReadOptions _readOptions = new EngineReadOptions().SetVerifyChecksums(true);
     private readonly EngineReadOptions _memoryOnlyOptions = new EngineReadOptions()
         .SetVerifyChecksums(true)
@@ -46,8 +48,10 @@ internal sealed class Engine : IDisposable
     /// <param name="onFailed">
     /// Receives the first failure, on any thread. The second argument is true if files are damaged.
     /// </param>
-    public Engine(RocksDb db, Action<StoreFailedException, bool> onFailed)
+    /// <param name="rowCacheBytes">The size of the <see cref="RowCache"/>.</param>
+    public Engine(RocksDb db, Action<StoreFailedException, bool> onFailed, long rowCacheBytes = 0)
     {
+        _rowCache = new RowCache(rowCacheBytes);
         _db = db;
         _onFailed = onFailed;
     }
@@ -167,16 +171,31 @@ internal sealed class Engine : IDisposable
 
     public Snapshot Snapshot() => _db.Snapshot();
 
-    public void Put(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row) =>
+    public void Put(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
+    {
         batch.Put(_db[family], key, row);
+        if (family == ColumnFamily.Entries)
+        {
+            batch.ChangedRows.Add(_rowCache.Prepare(key, row));
+        }
+    }
 
-    public void Delete(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key) => batch.Delete(_db[family], key);
+    public void Delete(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key)
+    {
+        batch.Delete(_db[family], key);
+        if (family == ColumnFamily.Entries)
+        {
+            batch.ChangedRows.Add(_rowCache.Prepare(key, row: []));
+        }
+    }
 
     /// <summary>Writes a batch to RocksDB's write-ahead log without an fsync, and makes the rows visible.</summary>
     public void Write(WriteBatch batch)
     {
         nint error = 0;
+        _rowCache.BeginWrite(batch.ChangedRows);
         Native.rocksdb_write(_db.Handle, _write.Handle, batch.Handle, ref error);
+        _rowCache.EndWrite(error == 0 ? batch.ChangedRows : []);
         Check(error, "writing");
     }
 
@@ -233,11 +252,16 @@ internal sealed class Engine : IDisposable
     }
 
     /// <summary>Closes the database. Call this after <see cref="CloseAsync"/> has completed.</summary>
-    public void Dispose() => _db.Dispose();
+    public void Dispose()
+    {
+        _db.Dispose();
+        _rowCache.Dispose();
+    }
 
     private static bool IsCorruption(string reason) => reason.StartsWith("Corruption", StringComparison.Ordinal);
 
     // Returns false only if a memory-only read would need the disk. A missing row gives true and the default result.
+    [SkipLocalsInit]
     private unsafe bool TryGet<T>(
         ColumnFamily family,
         ReadOnlySpan<byte> key,
@@ -246,6 +270,15 @@ internal sealed class Engine : IDisposable
         out T? result
     )
     {
+        // Any other options have a snapshot, and the cache has only the newest rows.
+        bool isCached = family == ColumnFamily.Entries && (options == _readOptions || options == _memoryOnlyOptions);
+        long generation = _rowCache.Generation;
+        if (isCached && _rowCache.TryGet(key, stackalloc byte[RowCache.MaxRecordBytes], out ReadOnlySpan<byte> cached))
+        {
+            result = read(cached);
+            return true;
+        }
+
         result = default;
         nint pinned;
         nint error = 0;
@@ -283,7 +316,13 @@ internal sealed class Engine : IDisposable
         try
         {
             byte* value = Native.rocksdb_pinnableslice_value(pinned, out nuint length);
-            result = read(new ReadOnlySpan<byte>(value, (int)length));
+            var row = new ReadOnlySpan<byte>(value, (int)length);
+            result = read(row);
+            if (isCached)
+            {
+                _rowCache.Offer(key, row, generation);
+            }
+
             return true;
         }
         catch (ArgumentOutOfRangeException e)

@@ -147,7 +147,7 @@ internal static class EngineOptions
     // The limit for the write buffers of all families. Above it, the engine flushes the largest buffer. Larger buffers
     // mean fewer compactions.
     private static ulong TotalWriteBufferBytes(long blockCacheBytes) =>
-        (ulong)Math.Clamp(blockCacheBytes / 4 * 3, MinWriteBufferBytes, MaxWriteBufferBytes);
+        (ulong)Math.Clamp(blockCacheBytes, MinWriteBufferBytes, MaxWriteBufferBytes);
 
     // Inserting is faster in a small buffer. This matters for the change index, because a learner's full sync inserts
     // sequences in random order.

@@ -61,7 +61,7 @@ internal static class EngineRepair
         Directory.CreateDirectory(temporaryFolder);
         using (RocksDb db = RocksDb.Open(temporaryFolder, blockCacheBytes: 1 << 20))
         {
-            var engine = new Engine(db, onFailed: static (_, _) => { });
+            using var engine = new Engine(db, onFailed: static (_, _) => { });
             using var batch = new WriteBatch();
             foreach (ColumnFamily family in Enum.GetValues<ColumnFamily>())
             {

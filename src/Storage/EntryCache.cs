@@ -5,7 +5,8 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Recently read entries, bounded in bytes. A hit does not call RocksDB (the engine). Thread-safe.
+/// Recently read entries with long values, bounded in bytes. A hit does not call RocksDB (the engine), and copies
+/// nothing. <see cref="RowCache"/> has the short ones. Thread-safe.
 /// <para>
 /// A reader must not add an entry that a writer has just replaced. So each key has a <em>generation</em>, a counter
 /// that the writer raises after a change of the key has become visible in the engine. The reader notes the generation

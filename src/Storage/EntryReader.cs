@@ -367,12 +367,12 @@ internal sealed class EntryReader : IDisposable
         return OfferToCache(family, entry, generation);
     }
 
-    // Offers a replicated entry to the cache; local-only entries are not cached. Returns `entry` unchanged.
+    // Offers a replicated entry with a long value to the cache. Returns `entry` unchanged.
     // `generation` is the result of EntryCache.GenerationOf from before the read. The cache refuses the entry if a
     // write has raised the key's generation in the meantime.
     private Entry? OfferToCache(ColumnFamily family, Entry? entry, int generation)
     {
-        if (entry is not null && family == ColumnFamily.Entries)
+        if (entry is not null && family == ColumnFamily.Entries && RowFormat.HasSeparateValue(entry))
         {
             _cache.Offer(entry, generation);
         }

@@ -49,7 +49,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
         _directory = directory;
         _quarantine = new Quarantine(options);
         Id = opened.Id;
-        _engine = new Engine(db, OnFailed);
+        _engine = new Engine(db, OnFailed, options.RowCacheBytes);
         var cache = new EntryCache(options.EntryCacheBytes);
         _instruments = new StorageInstruments(options.NodeName, options.Path, options.TimeProvider);
         var entryRows = new EntryRows(_engine);

@@ -22,9 +22,9 @@ public sealed record RocksStoreOptions
     public string NodeName { get; init; } = "";
 
     /// <summary>
-    /// Memory for caches in bytes, at least 1 MiB. A third is for recently read entries. The rest is RocksDB's cache
-    /// for the blocks, indexes and filters of its files. The write buffers take half as much again, but 32 to 256 MiB. No
-    /// other memory of the store grows with the number of keys.
+    /// Memory for caches in bytes, at least 1 MiB. Two thirds are for entry rows, and a twelfth is for long values. A
+    /// quarter is RocksDB's cache for the blocks, indexes and filters of its files. The write buffers take a further
+    /// quarter, but 32 to 256 MiB. No other memory of the store grows with the number of keys.
     /// </summary>
     public long CacheBytes { get; init; } = 64L << 20;
 
@@ -34,9 +34,11 @@ public sealed record RocksStoreOptions
     /// <summary>Records a failure of the store.</summary>
     public EventRecorder Events { get; init; } = EventRecorder.None;
 
-    internal long EntryCacheBytes => CacheBytes / 3;
+    internal long RowCacheBytes => CacheBytes / 3 * 2;
 
-    internal long BlockCacheBytes => CacheBytes - EntryCacheBytes;
+    internal long EntryCacheBytes => CacheBytes / 12;
+
+    internal long BlockCacheBytes => CacheBytes / 4;
 
     internal void Check()
     {

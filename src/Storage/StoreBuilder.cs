@@ -17,7 +17,6 @@ internal sealed class StoreBuilder : IDisposable
 
     private readonly RocksStoreOptions _options;
     private readonly DataDirectory _directory;
-    private readonly RocksDb _db;
     private readonly Engine _engine;
     private readonly Dictionary<string, RowHeader?> _reusedHeaders = RowBatch.NewHeaderDictionary();
     private RowBatch _batch;
@@ -29,8 +28,8 @@ internal sealed class StoreBuilder : IDisposable
     {
         _options = options;
         _directory = directory;
-        _db = RocksDb.Open(options.Path, options.BlockCacheBytes);
-        _engine = new Engine(_db, onFailed: static (_, _) => { });
+        RocksDb db = RocksDb.Open(options.Path, options.BlockCacheBytes);
+        _engine = new Engine(db, onFailed: static (_, _) => { });
         _batch = new RowBatch(_engine, _reusedHeaders);
     }
 
@@ -84,7 +83,7 @@ internal sealed class StoreBuilder : IDisposable
     public void Dispose()
     {
         _batch.Dispose();
-        _db.Dispose();
+        _engine.Dispose();
     }
 
     private void WriteFullBatch()

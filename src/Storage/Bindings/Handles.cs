@@ -89,6 +89,9 @@ internal sealed unsafe class WriteBatch : IDisposable
 {
     public nint Handle { get; private set; } = Native.rocksdb_writebatch_create();
 
+    /// <summary>The changes of entry rows in this batch.</summary>
+    public List<RowCache.Change> ChangedRows { get; } = [];
+
     public void Put(nint family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
         fixed (byte* keyStart = key)
