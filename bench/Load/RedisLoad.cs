@@ -65,7 +65,9 @@ internal sealed class RedisLoad
     }
 
     /// <summary>Runs the load, and prints the commands per second.</summary>
-    /// <exception cref="InvalidDataException">A reply is not the expected one, for example an error or a miss.</exception>
+    /// <exception cref="InvalidDataException">
+    /// A reply is not the expected one, for example an error or a miss.
+    /// </exception>
     public static int Run(Arguments arguments)
     {
         var load = new RedisLoad(arguments);

@@ -20,7 +20,7 @@ internal sealed unsafe class RowCache : IDisposable
 
     private const int LengthsBytes = 2 * sizeof(ushort);
     private const int SlotsPerBucket = 8; // one line of the CPU's cache
-    private const int BytesPerSlot = 128; // of the whole cache
+    private const int BytesPerSlot = 96; // of the whole cache
 
     // A slot has the record's position in its upper bits, and a tag from the key's hash in its lower bits. A position
     // counts all bytes that were ever appended. An empty slot is 0.

@@ -38,7 +38,9 @@ internal sealed class ReadLease
         _lastGrantedAt = mayHaveGranted ? FreshnessTimestamp.Now(context.Time) : FreshnessTimestamp.Never;
     }
 
-    /// <summary>Records that this node confirms the primary's epoch. Call it in the step that checks the epoch.</summary>
+    /// <summary>
+    /// Records that this node confirms the primary's epoch. Call it in the step that checks the epoch.
+    /// </summary>
     public void Grant() => _lastGrantedAt = FreshnessTimestamp.Now(_context.Time);
 
     /// <summary>Waits until no former primary can hold a lease that this node has granted.</summary>

@@ -8,7 +8,9 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Server.Tests.Redis;
 
-/// <summary>The runs of several connections in one request. The clock of the runs moves only if a test moves it.</summary>
+/// <summary>
+/// The runs of several connections in one request. The clock of the runs moves only if a test moves it.
+/// </summary>
 public sealed class SharedRequestTests : IAsyncLifetime
 {
     private static readonly WriteResult Unknown = new(WriteOutcome.Unknown, Version: default, Node: "");

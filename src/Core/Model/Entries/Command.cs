@@ -111,9 +111,9 @@ public sealed record Command(
 
 /// <summary>The result of a run of commands.</summary>
 /// <param name="Replies">
-/// The replies to the first commands; at least one, unless the run was withdrawn. The remaining commands were not evaluated, because the batch was
-/// full. A reply is <see langword="null"/> if the run was repeated, and the reply was too long for the idempotency
-/// record of the earlier attempt.
+/// The replies to the first commands; at least one, unless the run was withdrawn. The remaining commands were not
+/// evaluated, because the batch was full. A reply is <see langword="null"/> if the run was repeated, and the reply was
+/// too long for the idempotency record of the earlier attempt.
 /// </param>
 /// <param name="Versions">
 /// The newest version of each key of the evaluated commands. A deleted key has the version of its tombstone. A key with

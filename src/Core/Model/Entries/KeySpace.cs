@@ -98,7 +98,16 @@ public sealed class KeySpace
     public bool HasValuesFor(Command command)
     {
         ArgumentNullException.ThrowIfNull(command);
-        return command.ValueKeys.All(IsValueLoaded);
+        foreach (string key in command.ValueKeys)
+        {
+            KeyState state = StateOf(key);
+            if (state.Live is not null && state.Value is null)
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 
     /// <summary>
@@ -144,12 +153,6 @@ public sealed class KeySpace
     internal void BeginCommand() => _undo.Clear();
 
     private KeyState StateOf(string key) => _changed.TryGetValue(key, out KeyState state) ? state : _stored[key];
-
-    private bool IsValueLoaded(string key)
-    {
-        KeyState state = StateOf(key);
-        return state.Live is null || state.Value is not null;
-    }
 
     private void Set(Entry entry)
     {

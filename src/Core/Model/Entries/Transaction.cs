@@ -67,7 +67,9 @@ public sealed record Transaction(
     public int KeyCount =>
         Operations.Length + Conditions.Length + (IdempotencyToken is null ? 0 : 1) + Command.CountKeys(Commands);
 
-    /// <summary>True if this is a run in which no command may write. Only such runs have no idempotency token.</summary>
+    /// <summary>
+    /// True if this is a run in which no command may write. Only such runs have no idempotency token.
+    /// </summary>
     public bool IsReadOnlyRun => Commands is not null && IdempotencyToken is null;
 
     /// <summary>Creates a write of one key.</summary>

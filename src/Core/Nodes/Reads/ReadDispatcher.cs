@@ -229,7 +229,7 @@ internal sealed class ReadDispatcher(
         Entry?[]? entries;
         try
         {
-            entries = context.Store.TryReadSnapshot(keys);
+            entries = context.Store.TryReadOneState(keys);
         }
         catch (StoreFailedException)
         {

@@ -219,7 +219,11 @@ internal sealed class WritePath(
     )
     {
         WriteResult result = ToResult(reply, Name);
-        roleManager.Copies.OnWritten(transaction, result, context.Time.GetElapsedTime(sentAt));
+        if (roleManager.Role is not (NodeRole.Primary or NodeRole.Secondary))
+        {
+            roleManager.Copies.OnWritten(transaction, result, context.Time.GetElapsedTime(sentAt));
+        }
+
         if (result.IsAcknowledged && roleManager.Role == NodeRole.Secondary)
         {
             // The secondary serves reads from its store, so the store must apply the write before the client reads

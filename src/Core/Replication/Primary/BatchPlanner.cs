@@ -26,8 +26,9 @@ internal static class BatchPlanner
         DateTimeOffset now
     )
     {
-        var states = new Dictionary<string, KeyState>(StringComparer.Ordinal);
-        List<string> keys = [];
+        int maxKeys = writes.Sum(static write => write.Keys.Count);
+        var states = new Dictionary<string, KeyState>(maxKeys, StringComparer.Ordinal);
+        var keys = new List<string>(maxKeys);
         foreach (string key in writes.SelectMany(static write => write.Keys))
         {
             if (states.TryAdd(key, default))
@@ -96,7 +97,7 @@ internal static class BatchPlanner
 
             // Each expired key needs a tombstone first.
             int expiredKeys = writes[i].Keys.Count(key => states[key].Live?.HasExpired(now) == true);
-            entries += writes[i].KeyCount + expiredKeys;
+            entries += writes[i].Keys.Count + expiredKeys;
             if (i > 0 && (bytes > WriteQueue.MaxBatchBytes || entries > MaxEntries))
             {
                 return i;
@@ -127,7 +128,7 @@ internal static class BatchPlanner
         foreach (WaitingWrite write in writes)
         {
             bytes += write.SizeBytes;
-            keys += write.KeyCount;
+            keys += write.Keys.Count;
             Transaction request = write.Transaction;
             bool hasTouch = Array.Exists(request.Operations, static operation => operation.Kind == WriteKind.Touch);
 

@@ -117,14 +117,8 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
                 return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name, primary.NewestView);
             }
 
-            IReadOnlyList<Entry?>? stored = context.Store.TryReadSnapshot(query.Keys);
-            if (stored is null)
-            {
-                long maxBytes = query.EntryBytesFor(MultiGetRequest.MaxValueBytes);
-                ManyEntries read = await context.Store.ReadSnapshotAsync(query.Keys, maxBytes);
-                stored = read.Entries;
-            }
-
+            long maxBytes = query.EntryBytesFor(MultiGetRequest.MaxValueBytes);
+            IReadOnlyList<Entry?> stored = await context.Store.ReadOneStateAsync(query.Keys, maxBytes);
             if (primary.HasEnded)
             {
                 return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name, primary.NewestView);

@@ -50,45 +50,10 @@ internal sealed class WaitingWrite(
     /// The key of the internal row for the write's idempotency record; <see langword="null"/> if the write has no
     /// idempotency token.
     /// </summary>
-    public string? RecordKey { get; } = RecordKeyOf(transaction.IdempotencyToken);
-
-    /// <summary>The number of keys that are read to evaluate the write.</summary>
-    public int KeyCount { get; } = transaction.KeyCount;
+    public string? RecordKey => transaction.IdempotencyToken is null ? null : Keys[^1];
 
     /// <summary>The keys that are read to evaluate the write.</summary>
-    public IEnumerable<string> Keys
-    {
-        get
-        {
-            foreach (Write operation in transaction.Operations)
-            {
-                yield return operation.Key;
-            }
-
-            // The condition of a run of commands is only a placeholder (see Transaction.OfRun). It is never evaluated
-            // here, so its key need not be read.
-            if (transaction.Commands is null)
-            {
-                foreach (KeyCondition condition in transaction.Conditions)
-                {
-                    yield return condition.Key;
-                }
-            }
-
-            foreach (Command command in transaction.Commands ?? [])
-            {
-                foreach (string key in command.AllKeys)
-                {
-                    yield return key;
-                }
-            }
-
-            if (RecordKey is not null)
-            {
-                yield return RecordKey;
-            }
-        }
-    }
+    public List<string> Keys { get; } = KeysOf(transaction);
 
     /// <summary>Replies with the evaluated outcome, unless a reply was sent.</summary>
     public void AnswerAsEvaluated(MasterView? view, CommittedPosition committed)
@@ -120,14 +85,33 @@ internal sealed class WaitingWrite(
         return Reply;
     }
 
-    private static string? RecordKeyOf(IdempotencyToken? token)
+    // The key of the idempotency record comes last.
+    private static List<string> KeysOf(Transaction transaction)
     {
-        if (token is null)
+        var keys = new List<string>(transaction.KeyCount);
+        foreach (Write operation in transaction.Operations)
         {
-            return null;
+            keys.Add(operation.Key);
         }
 
-        return token.IsShortLived ? InternalKeys.ShortIdempotencyRecord(token.Key) : token.Key;
+        // The condition of a run of commands is only a placeholder (see Transaction.OfRun). It is never evaluated here,
+        // so its key need not be read.
+        foreach (KeyCondition condition in transaction.Commands is null ? transaction.Conditions : [])
+        {
+            keys.Add(condition.Key);
+        }
+
+        foreach (Command command in transaction.Commands ?? [])
+        {
+            keys.AddRange(command.AllKeys);
+        }
+
+        if (transaction.IdempotencyToken is { } token)
+        {
+            keys.Add(token.IsShortLived ? InternalKeys.ShortIdempotencyRecord(token.Key) : token.Key);
+        }
+
+        return keys;
     }
 
     private void Answer(WriteReply reply)

@@ -31,6 +31,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLe
     private readonly WriteQueue _queue = new();
     private readonly AsyncCondition _changed = new();
     private InFlightBatch? _inFlight;
+    private Task _readingAhead = Task.CompletedTask;
     private TimeSpan _evaluationTime; // time spent on evaluating writes since the loop last waited
 
     /// <summary>The reasons why the loop refuses or delays writes: limits of the store, or a stalled batch.</summary>
@@ -288,6 +289,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLe
         _inFlight = new InFlightBatch(writes, context.Time.GetTimestamp(), BatchTrace.Start(context, writes));
         _evaluationTime = TimeSpan.Zero;
         await PersistAsync(batch);
+        ReadAhead();
         await CommitAsync(batch);
         if (_inFlight is null)
         {
@@ -315,6 +317,17 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLe
         }
 
         _inFlight?.Trace?.OnPersisted();
+    }
+
+    // Brings the keys of the next batch into the store's caches, while the other master persists this batch. The result
+    // is not used, because this batch may change the same keys.
+    private void ReadAhead()
+    {
+        if (!_queue.IsEmpty && _readingAhead.IsCompleted && !IsPersistedByOther(primary.Log.Last))
+        {
+            _readingAhead = context.Store.ReadHeadsAsync(_queue.PeekKeys()).AsTask();
+            context.RunInBackground(_readingAhead);
+        }
     }
 
     // Waits until the required acknowledger has persisted the batch too, and then applies the batch.

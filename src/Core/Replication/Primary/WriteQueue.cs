@@ -102,6 +102,10 @@ internal sealed class WriteQueue
         return batch;
     }
 
+    /// <summary>Returns the keys that the next batch will probably read.</summary>
+    public string[] PeekKeys() =>
+        [.. _putBack.Concat(_shortWrites).SelectMany(static write => write.Keys).Take(MaxBatchKeys)];
+
     /// <summary>Removes and returns all writes.</summary>
     public IReadOnlyList<WaitingWrite> TakeAll()
     {
@@ -127,7 +131,7 @@ internal sealed class WriteQueue
         int taken = 0;
         while (taken < maxWrites && queue.TryPeek(out WaitingWrite? next))
         {
-            var grown = new BatchSize(size.Bytes + next.SizeBytes, size.Keys + next.KeyCount);
+            var grown = new BatchSize(size.Bytes + next.SizeBytes, size.Keys + next.Keys.Count);
             bool exceedsLimits = grown.Bytes > MaxBatchBytes || grown.Keys > MaxBatchKeys;
             if (exceedsLimits && batch.Count > 0)
             {

@@ -8,6 +8,9 @@ namespace Diststore.Server.Redis.Commands;
 /// <summary>Evaluates Redis commands: entries in, entries and a reply out. Thread-safe.</summary>
 public sealed class CommandEvaluator : ICommandEvaluator
 {
+    [ThreadStatic]
+    private static RespWriter? _threadReply; // reused, so that a command allocates only its reply
+
     private CommandEvaluator() { }
 
     /// <summary>The evaluator. It has no state.</summary>
@@ -24,7 +27,9 @@ public sealed class CommandEvaluator : ICommandEvaluator
     /// <summary>Evaluates a command. Only with an interpreter can it be a script, or have some.</summary>
     internal static byte[] Evaluate(Command command, KeySpace keys, LuaSandbox? lua)
     {
-        var reply = new RespWriter(command.Protocol);
+        _threadReply ??= new RespWriter();
+        RespWriter reply = _threadReply;
+        reply.Protocol = command.Protocol;
         string? error;
         try
         {
@@ -44,6 +49,7 @@ public sealed class CommandEvaluator : ICommandEvaluator
             return reply.Take();
         }
 
+        reply.Clear();
         keys.Undo();
         return RespWriter.ErrorOf(error);
     }
