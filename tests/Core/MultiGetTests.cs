@@ -3,10 +3,8 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
-using Diststore.Core.Nodes.Reads;
 using Diststore.Core.Replication;
 using Diststore.Core.Replication.Primary;
-using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;

@@ -5,7 +5,6 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes;
-using Diststore.Core.Nodes.Reads;
 using Diststore.Core.Replication;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,6 +1,5 @@
 using System.Diagnostics.Metrics;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
