@@ -49,9 +49,6 @@ internal sealed class FailingStore : IStore
     /// <summary>Whether expired entries are never found, as before the next sweep.</summary>
     public volatile bool SweepsNothing;
 
-    /// <summary>The entries that snapshots return instead of those of the store.</summary>
-    public ConcurrentQueue<WeakReference>? Given { get; set; }
-
     /// <summary>A gate for writes.</summary>
     public volatile TaskCompletionSource? WriteGate;
 
@@ -146,22 +143,14 @@ internal sealed class FailingStore : IStore
         return _inner.TryRead(key, out entry);
     }
 
-    public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>
-        ReadAsync(() => _inner.ReadManyAsync(keys, maxBytes));
-
-    public async ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes)
+    public async ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes)
     {
         await PassGateAsync();
-        ManyEntries read = await ReadAsync(() => _inner.ReadSnapshotAsync(keys, maxBytes));
-        return Given is null ? read : new ManyEntries([.. read.Entries.Select(Give)]);
+        return await ReadAsync(() => _inner.ReadManyAsync(keys, maxBytes));
     }
 
-    private Entry? Give(Entry? entry)
-    {
-        Entry? given = entry is null ? null : entry with { };
-        Given!.Enqueue(new WeakReference(given));
-        return given;
-    }
+    public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
+        ReadAsync(() => _inner.ReadSnapshotAsync(keys, maxBytes));
 
     public async ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys)
     {

@@ -45,9 +45,7 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
         long steady = await WriteForAsync(TimeSpan.FromMinutes(6), WritesPerSecond);
 
         // The new primary counts the retention of all records from zero.
-        await _node.StopAsync();
-        Start();
-        _time.Advance(ReadLease.DurationAtAcknowledger);
+        await RestartAsync();
         long afterFailover = await WriteForAsync(TimeSpan.FromMinutes(4), WritesPerSecond);
 
         Assert.InRange(steady, Scaled.ShortIdempotencyMaxBytes / 4, Scaled.ShortIdempotencyMaxBytes / 2);
@@ -87,8 +85,7 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
         await PassAsync(IdempotencyToken.MaxShortLifetime);
         Assert.Equal((true, version), await RepeatAsync());
 
-        await _node.StopAsync();
-        Start();
+        await RestartAsync();
         await PassAsync(IdempotencyToken.MaxShortLifetime);
         Assert.Equal((true, version), await RepeatAsync());
 
@@ -97,6 +94,15 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
 
         async Task<(bool IsReplay, LogPosition Version)> RepeatAsync() =>
             await WriteAsync(token) is var result ? (result.IsReplay, result.Version) : default;
+    }
+
+    // Returns when the node is the ready primary again.
+    private async Task RestartAsync()
+    {
+        await _node.StopAsync();
+        Start();
+        _time.Advance(ReadLease.DurationAtAcknowledger);
+        Assert.True((await WriteAsync(token: null)).IsAcknowledged);
     }
 
     // Returns the highest size of the records.
