@@ -275,7 +275,7 @@ internal sealed class Engine : IDisposable
         long generation = _rowCache.Generation;
         if (isCached && _rowCache.TryGet(key, stackalloc byte[RowCache.MaxRecordBytes], out ReadOnlySpan<byte> cached))
         {
-            result = read(cached);
+            result = Parse(key, cached, read);
             return true;
         }
 
@@ -317,13 +317,25 @@ internal sealed class Engine : IDisposable
         {
             byte* value = Native.rocksdb_pinnableslice_value(pinned, out nuint length);
             var row = new ReadOnlySpan<byte>(value, (int)length);
-            result = read(row);
+            result = Parse(key, row, read);
             if (isCached)
             {
                 _rowCache.Offer(key, row, generation);
             }
 
             return true;
+        }
+        finally
+        {
+            Native.rocksdb_pinnableslice_destroy(pinned);
+        }
+    }
+
+    private T Parse<T>(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row, Func<ReadOnlySpan<byte>, T> read)
+    {
+        try
+        {
+            return read(row);
         }
         catch (ArgumentOutOfRangeException e)
         {
@@ -332,10 +344,6 @@ internal sealed class Engine : IDisposable
                 $"the row of key '{Encoding.UTF8.GetString(key)}' is too short ({e.Message})",
                 isDamage: true
             );
-        }
-        finally
-        {
-            Native.rocksdb_pinnableslice_destroy(pinned);
         }
     }
 

@@ -108,7 +108,7 @@ internal sealed class EntryReader : IDisposable
     // Reads the heads first, which have the sizes of the values. Then reads only the values that fit into `maxBytes`.
     private async ValueTask<ManyEntries> ReadManyFromEngineAsync(IReadOnlyList<string> keys, long maxBytes)
     {
-        IReadOnlyList<EntryHead?> heads = await ReadHeadsAsync(keys);
+        IReadOnlyList<EntryHead?> heads = await ReadHeadsAsync(keys, _entryReads, EntryReadThreads);
         int count = CountThatFit(heads, SizeBytes, maxBytes);
         var entries = new Entry?[count];
         int[] leftForThreads = _engine.Use(() => ReadManyFromMemory(keys, heads, entries));
@@ -224,14 +224,19 @@ internal sealed class EntryReader : IDisposable
     private bool TryGetCachedVersion(EntryHead head, out Entry? entry) =>
         _cache.TryGet(head.Key, out entry) && entry.Version == head.Version;
 
-    public async ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys)
+    public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) =>
+        ReadHeadsAsync(keys, _headReads, HeadReadThreads);
+
+    private async ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(
+        IReadOnlyList<string> keys,
+        ReadThreads threads,
+        int parts
+    )
     {
         ArgumentNullException.ThrowIfNull(keys);
         var heads = new EntryHead?[keys.Count];
         int[] leftForThreads = _engine.Use(() => ReadHeadsFromMemory(keys, heads));
-        await ReadInParallelAsync(_headReads, HeadReadThreads, leftForThreads, i =>
-            heads[i] = ReadHeadFromDisk(keys[i])
-        );
+        await ReadInParallelAsync(threads, parts, leftForThreads, i => heads[i] = ReadHeadFromDisk(keys[i]));
         return heads;
     }
 

@@ -34,7 +34,8 @@ public sealed record RocksStoreOptions
     /// <summary>Records a failure of the store.</summary>
     public EventRecorder Events { get; init; } = EventRecorder.None;
 
-    internal long RowCacheBytes => CacheBytes / 3 * 2;
+    // The system would refuse to reserve more memory than it has.
+    internal long RowCacheBytes => Math.Min(CacheBytes / 3 * 2, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 3 * 2);
 
     internal long EntryCacheBytes => CacheBytes / 12;
 

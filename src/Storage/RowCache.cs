@@ -19,7 +19,7 @@ internal sealed unsafe class RowCache : IDisposable
     public const int MaxRecordBytes = 2560;
 
     private const int LengthsBytes = 2 * sizeof(ushort);
-    private const int SlotsPerBucket = 8; // one line of the CPU's cache
+    private const int SlotsPerBucket = 8;
     private const int BytesPerSlot = 96; // of the whole cache
 
     // A slot has the record's position in its upper bits, and a tag from the key's hash in its lower bits. A position
@@ -30,9 +30,9 @@ internal sealed unsafe class RowCache : IDisposable
     private readonly long _seed = Random.Shared.NextInt64(); // clients must not know which keys share a bucket
     private readonly long _bucketCount;
     private readonly long _ringBytes;
-    private readonly long* _index;
-    private readonly byte* _ring;
     private readonly Lock _lock = new();
+    private long* _index;
+    private byte* _ring;
     private long _end; // the position behind the newest record; written under _lock
     private long _generation; // rises before and after each write, so it is odd during one; written under _lock
 
@@ -133,6 +133,8 @@ internal sealed unsafe class RowCache : IDisposable
     {
         NativeMemory.Free(_index);
         NativeMemory.Free(_ring);
+        _index = null;
+        _ring = null;
     }
 
     private static long TagOf(ulong hash) => (long)(hash >> (64 - TagBits));

@@ -132,11 +132,17 @@ public sealed class StrongReadTests : IAsyncLifetime
         await _node.AnnounceAsync(new MasterView(3, _history, _node.Id, Other: null, OtherInSync: false));
         await Eventually.TrueAsync(() => _node.Role == NodeRole.Primary);
         Task<WriteResult> write = _node.WriteAsync(new Write("key", [2])).AsTask();
+        Task<BackupStart> backup = ((IPeer)_node).StartBackupAsync();
 
         Assert.False(await AnswersAsPrimaryAsync());
         Assert.False(write.IsCompleted);
+        PrefixDeleteReply delete = await _node.DeletePrefixPageAsync(
+            new PrefixDeleteRequest(3, "none", null, Limit: 1)
+        );
+        Assert.Equal(WriteOutcome.NotPrimary, delete.Status);
         await _time.FireAsync(ReadLease.DurationAtAcknowledger + TimeSpan.FromMilliseconds(1));
         Assert.True((await write.WaitAsync(Deadline)).IsAcknowledged);
+        Assert.NotEqual(Guid.Empty, (await backup.WaitAsync(Deadline)).Id);
     }
 
     [Fact]

@@ -129,7 +129,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         var readPath = new ReadPath(_context, _roleManager, locator, _observer, queries, fetcher);
         _scanPath = new ScanPath(_context, locator, _observer);
         var multiGetLimiter = new ConcurrencyLimiter(MaxMultiGets, MultiGet.MaxWaiting, settings.ReplyTimeout, time);
-        _snapshotPath = new SnapshotPath(_context, _roleManager, locator, _activeRequests, multiGetLimiter);
+        _snapshotPath = new SnapshotPath(_context, _roleManager, locator, _activeRequests);
         var multiGet = new MultiGet(Name, multiGetLimiter);
         _reads = new ReadDispatcher(
             _context,
@@ -342,7 +342,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public ValueTask<ReadResult[]> GetManyAsync(MultiGetRequest query) => _reads.GetManyForGatewayAsync(query);
 
     /// <summary>Reads many keys for a gateway, all from one state of the primary.</summary>
-    public Task<SnapshotReply> GetSnapshotAsync(MultiGetRequest query) => _snapshotPath.ReadAsync(query.Keys).AsTask();
+    public Task<SnapshotReply> GetSnapshotAsync(MultiGetRequest query) => _snapshotPath.ReadAsync(query.Keys);
 
     /// <summary>
     /// Finds replicated keys on this node without any call. Returns one element for each key. The element is
@@ -568,6 +568,11 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<BackupStart> StartBackupAsync() =>
         _context.OnSchedulerAsync(async () =>
         {
+            if (_roleManager.Primary is { } primary)
+            {
+                await primary.WaitUntilReadyAsync();
+            }
+
             // The backup must have every acknowledged write. A secondary applies the last batch only when it learns
             // that the batch is committed. It learns this from a poll of the primary.
             bool isCurrent = await _poller.RefreshAsync();

@@ -28,6 +28,7 @@ namespace Diststore.Core.Model.Entries;
 /// True if the primary must evaluate no command. It returns the replies of an earlier attempt, if there was one.
 /// Otherwise it returns no replies, and its idempotency record stops the attempts that arrive later.
 /// </param>
+/// <param name="IsRead">True for a run in which no command may write. The primary answers it under its lease.</param>
 [GenerateSerializer, Immutable, Alias("diststore.transaction")]
 public sealed record Transaction(
     [property: Id(0)] Write[] Operations,
@@ -38,7 +39,8 @@ public sealed record Transaction(
     [property: Id(5)] Command[]? Commands = null,
     [property: Id(6)] bool IsRepeat = false,
     [property: Id(7)] int[]? RunLengths = null,
-    [property: Id(8)] bool IsWithdrawn = false
+    [property: Id(8)] bool IsWithdrawn = false,
+    [property: Id(9)] bool IsRead = false
 )
 {
     /// <summary>The maximum number of operations.</summary>
@@ -66,11 +68,6 @@ public sealed record Transaction(
     /// </summary>
     public int KeyCount =>
         Operations.Length + Conditions.Length + (IdempotencyToken is null ? 0 : 1) + Command.CountKeys(Commands);
-
-    /// <summary>
-    /// True if this is a run in which no command may write. Only such runs have no idempotency token.
-    /// </summary>
-    public bool IsReadOnlyRun => Commands is not null && IdempotencyToken is null;
 
     /// <summary>Creates a write of one key.</summary>
     public static Transaction Of(Write write, IdempotencyToken? token = null) =>

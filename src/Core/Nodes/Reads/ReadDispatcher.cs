@@ -63,7 +63,7 @@ internal sealed class ReadDispatcher(
                 return MultiGetResult.OfSnapshot(entries, Name, query.Keys.Length);
             }
 
-            SnapshotReply reply = await snapshotPath.ReadAsync(query.Keys);
+            SnapshotReply reply = await snapshotPath.ReadAsync(query.Keys).WaitAsync(cancellationToken);
             return MultiGetResult.Of(reply, Name, query.Keys.Length, observer.LatestAvailability);
         }
 

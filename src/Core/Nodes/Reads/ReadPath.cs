@@ -14,8 +14,8 @@ namespace Diststore.Core.Nodes.Reads;
 /// <remarks>
 /// One read takes these steps:
 /// <list type="number">
-/// <item><see cref="ReadDispatcher"/> tries this node's own data first, unless the read is strong. If the entry is
-/// missing or too old, the read continues here.</item>
+/// <item><see cref="ReadDispatcher"/> tries this node's own data first. If the entry is missing or too old, the read
+/// continues here. So does a strong read, unless this node is the primary and holds the lease.</item>
 /// <item>Concurrent reads of a key share one <em>search</em>, which consists of the following steps.</item>
 /// <item>A node that is not an in-sync master sends a who-has query. It fetches from the first
 /// <em>holder</em>: a node that responds that it has the key.</item>

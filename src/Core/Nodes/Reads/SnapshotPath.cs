@@ -8,30 +8,31 @@ namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
 /// Handles strong reads of many keys. The entries of such a read are a <em>snapshot</em>: they all come from one state
-/// of the primary. Concurrent reads of this node's clients share a snapshot, and so a call. Thread-safe.
+/// of the primary. Short concurrent reads of this node's clients share a snapshot, and so a call. Thread-safe.
 /// </summary>
 internal sealed class SnapshotPath
 {
+    // A read of more keys has a call of its own. Otherwise it would hold up the short reads.
+    private const int MaxKeysToShare = 100;
+
+    // Limits the calls that are not shared. Their replies use the same connection as replication, and each can hold
+    // MultiGetRequest.MaxValueBytes.
+    private const int MaxOwnCalls = 4;
+
     private readonly NodeContext _context;
     private readonly RoleManager _roleManager;
     private readonly PrimaryLocator _locator;
     private readonly ActiveRequests _requests;
-    private readonly ConcurrencyLimiter _limiter;
+    private readonly ConcurrencyLimiter _ownCalls;
     private readonly RequestBatcher<string[], SnapshotReply?> _batcher;
 
-    public SnapshotPath(
-        NodeContext context,
-        RoleManager roleManager,
-        PrimaryLocator locator,
-        ActiveRequests requests,
-        ConcurrencyLimiter limiter
-    )
+    public SnapshotPath(NodeContext context, RoleManager roleManager, PrimaryLocator locator, ActiveRequests requests)
     {
         _context = context;
         _roleManager = roleManager;
         _locator = locator;
         _requests = requests;
-        _limiter = limiter;
+        _ownCalls = new ConcurrencyLimiter(MaxOwnCalls, MultiGet.MaxWaiting, locator.Timeout, context.Time);
 
         // A batch may wait longer than one call takes. Otherwise a lost primary would look like too many reads.
         TimeSpan maxWait = 2 * locator.Timeout;
@@ -45,11 +46,15 @@ internal sealed class SnapshotPath
     private SnapshotReply Unknown => SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name);
 
     /// <summary>Reads the keys from the primary, which may be this node.</summary>
-    public async ValueTask<SnapshotReply> ReadAsync(string[] keys)
+    public async Task<SnapshotReply> ReadAsync(string[] keys)
     {
         _context.Instruments.ReadMissed(keys.Length);
-        SnapshotReply? shared = await _batcher.SendAsync(keys);
-        return shared ?? await AskPrimaryAsync(keys);
+        if (keys.Length <= MaxKeysToShare && await _batcher.SendAsync(keys) is { } shared)
+        {
+            return shared;
+        }
+
+        return await _ownCalls.RunAsync(() => AskPrimaryAsync(keys), () => Busy);
     }
 
     /// <summary>Reads the keys if this node is the primary. Node scheduler only.</summary>
@@ -63,65 +68,60 @@ internal sealed class SnapshotPath
         return Task.FromResult(Unknown with { View = _roleManager.Views.Newest });
     }
 
-    // Returns a reply for each read; null if the read needs a call of its own.
+    // Returns the replies to the first reads. The other reads then make calls of their own.
     private async Task<SnapshotReply?[]> ReadBatchAsync(string[][] reads)
     {
-        var calls = new List<Task<SnapshotReply?[]>>();
-        int first = 0;
-        int keyCount = 0;
-        for (int i = 0; i < reads.Length; i++)
+        var replies = new List<SnapshotReply?>(reads.Length);
+        long bytes = 0;
+        while (replies.Count < reads.Length && bytes < MultiGetRequest.MaxValueBytes)
         {
-            if (keyCount + reads[i].Length > MultiGetRequest.MaxKeys && i > first)
+            string[] keys = KeysOfOneCall(reads.AsSpan(replies.Count));
+            SnapshotReply shared = await AskPrimaryAsync(keys);
+            if (shared.Status is SnapshotStatus.Unknown or SnapshotStatus.Busy || reads.Length == 1)
             {
-                calls.Add(ReadInOneCallAsync(reads[first..i]));
-                first = i;
-                keyCount = 0;
+                replies.AddRange(Enumerable.Repeat(shared, reads.Length - replies.Count));
+                break;
             }
 
-            keyCount += reads[i].Length;
-        }
+            int start = 0;
+            while (replies.Count < reads.Length && start + reads[replies.Count].Length <= shared.Entries.Length)
+            {
+                int end = start + reads[replies.Count].Length;
+                replies.Add(shared with { Entries = shared.Entries[start..end] });
+                start = end;
+            }
 
-        calls.Add(ReadInOneCallAsync(reads[first..]));
-        var replies = new List<SnapshotReply?>(reads.Length);
-        foreach (Task<SnapshotReply?[]> call in calls)
-        {
-            replies.AddRange(await call);
+            if (start < keys.Length)
+            {
+                break; // the values of one read have filled the reply, or its keys have expired
+            }
+
+            bytes += shared.Entries.Sum(static entry => (long)(entry?.SizeBytes ?? 0));
         }
 
         return [.. replies];
     }
 
-    private async Task<SnapshotReply?[]> ReadInOneCallAsync(string[][] reads)
+    private static string[] KeysOfOneCall(ReadOnlySpan<string[]> reads)
     {
-        SnapshotReply shared = await AskPrimaryAsync([.. reads.SelectMany(static keys => keys)]);
-        var replies = new SnapshotReply?[reads.Length];
-        if (reads.Length == 1 || shared.Status is SnapshotStatus.Unknown or SnapshotStatus.Busy)
+        var keys = new List<string>();
+        foreach (string[] read in reads)
         {
-            Array.Fill(replies, shared);
-            return replies;
+            if (keys.Count + read.Length > MultiGetRequest.MaxKeys)
+            {
+                break;
+            }
+
+            keys.AddRange(read);
         }
 
-        // The keys of one read can fill the reply, or be expired. The reads that are left without their entries then
-        // make calls of their own.
-        int start = 0;
-        for (int i = 0; i < reads.Length && start + reads[i].Length <= shared.Entries.Length; i++)
-        {
-            int end = start + reads[i].Length;
-            replies[i] = shared with { Entries = shared.Entries[start..end] };
-            start = end;
-        }
-
-        return replies;
+        return [.. keys];
     }
 
     private Task<SnapshotReply> AskPrimaryAsync(string[] keys)
     {
         var query = new MultiGetRequest(keys);
-        return _requests.ServeAsync(
-            () => _limiter.RunAsync(AskUntilAnsweredAsync, () => Busy),
-            whenStopped: Unknown,
-            CancellationToken.None
-        );
+        return _requests.ServeAsync(AskUntilAnsweredAsync, whenStopped: Unknown, CancellationToken.None);
 
         async Task<SnapshotReply> AskUntilAnsweredAsync()
         {

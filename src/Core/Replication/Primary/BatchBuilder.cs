@@ -124,7 +124,9 @@ internal sealed class BatchBuilder(
             return new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
         }
 
-        WriteEvaluation evaluation = OutcomeOfRun(request.Commands, replies, wrote: false);
+        // A request that only settles an earlier one has fewer commands than the record has replies.
+        int count = Math.Min(replies.Length, request.Commands.Length);
+        WriteEvaluation evaluation = OutcomeOfRun(request.Commands, replies[..count], wrote: false);
         return evaluation with { IsReplay = true };
     }
 
@@ -204,8 +206,7 @@ internal sealed class BatchBuilder(
 
     private WriteEvaluation OutcomeOfRun(Command[] commands, byte[]?[] replies, bool wrote)
     {
-        // A request that only settles an earlier one has fewer commands than the record has replies.
-        ReadOnlySpan<Command> answered = commands.AsSpan(0, Math.Min(commands.Length, replies.Length));
+        ReadOnlySpan<Command> answered = commands.AsSpan(0, replies.Length);
         var versions = new KeyVersion[Command.CountKeys(answered)];
         int next = 0;
         foreach (Command command in answered)

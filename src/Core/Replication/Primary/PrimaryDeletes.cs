@@ -24,7 +24,8 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
     /// </summary>
     public async Task<PrefixDeleteReply> DeleteAsync(PrefixDeleteRequest request)
     {
-        if (primary.HasEnded || request.Epoch != primary.View.Epoch)
+        // Until the primary is ready, its store may lack keys that a former primary has acknowledged.
+        if (!primary.IsReady || request.Epoch != primary.View.Epoch)
         {
             return new PrefixDeleteReply(WriteOutcome.NotPrimary, Deleted: 0, request.After, primary.NewestView);
         }
@@ -66,6 +67,13 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
             context.Time.GetUtcNow()
         );
         HeadPage page = await context.Store.ScanHeadsAsync(scan);
+
+        // Without a delete, nothing else would show that this node is still the primary.
+        if (!page.Heads.Any() && !await primary.Verifier.VerifyAsync())
+        {
+            return new PrefixDeleteReply(WriteOutcome.NotPrimary, Deleted: 0, request.After, primary.NewestView);
+        }
+
         WriteReply[] replies = await Task.WhenAll(page.Heads.Select(DeleteKeyAsync));
         int deleted = replies.Count(static reply => reply.Status == WriteOutcome.Deleted);
         WriteReply? failure = Array.Find(replies, static reply =>

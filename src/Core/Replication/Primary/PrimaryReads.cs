@@ -90,23 +90,26 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
 
     private async ValueTask<bool> IsCurrentForAsync(FetchRequest[] requests)
     {
+        if (requests.All(MayUseLease))
+        {
+            return await primary.Verifier.VerifyForReadAsync();
+        }
+
         // If a reader has seen a sequence that this node has not applied, another node may be the primary by now.
         bool needsVerification = requests.Any(request =>
             request.IsStrong || context.Store.State.Applied.Sequence < request.MinSequence
         );
-        if (!needsVerification)
-        {
-            return await primary.Verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
-        }
-
-        // The list of the nodes with local-only entries is valid for a limited age. A lease does not lower the age.
-        if (requests.Any(static request => request.IncludesLocalHolders))
+        if (needsVerification)
         {
             return primary.IsReady && await primary.Verifier.VerifyAsync();
         }
 
-        return await primary.Verifier.VerifyForReadAsync();
+        return await primary.Verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
     }
+
+    // Other requests need the age of the primary's data, which a lease does not lower. That includes the list of the
+    // nodes with local-only entries.
+    private static bool MayUseLease(FetchRequest request) => request.IsStrong && !request.IncludesLocalHolders;
 
     private async Task<SnapshotReply> ReadSnapshotInRoundsAsync(MultiGetRequest query)
     {
@@ -161,7 +164,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
     private FetchReply Reply(FetchRequest request, Entry? entry, in ReadState state)
     {
         // A strong read was verified after it had arrived.
-        TimeSpan age = request.IsStrong && !request.IncludesLocalHolders ? TimeSpan.Zero : state.Age;
+        TimeSpan age = MayUseLease(request) ? TimeSpan.Zero : state.Age;
         if (entry is null || entry.IsTombstone || state.HasExpired(entry))
         {
             return new FetchReply(

@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
@@ -18,6 +19,7 @@ internal sealed class PrimaryRole
     private readonly NodeContext _context;
     private readonly RoleManager _roleManager;
     private readonly Action<Batch> _onApplied;
+    private readonly AsyncCondition _readyOrEnded = new();
     private bool _isHandingOver; // if true, this node orders no more writes in this view
 
     /// <param name="context">The node's services.</param>
@@ -186,6 +188,16 @@ internal sealed class PrimaryRole
         {
             IsReady = true;
             _roleManager.OnPrimaryReady();
+            _readyOrEnded.NotifyAll();
+        }
+    }
+
+    /// <summary>Waits until this primary is ready or its role has ended, but at most one reply timeout.</summary>
+    public async Task WaitUntilReadyAsync()
+    {
+        if (!IsReady && !HasEnded)
+        {
+            await _readyOrEnded.WaitAsync(_context.Settings.ReplyTimeout, _context.Time, _context.Stopping);
         }
     }
 
@@ -215,6 +227,7 @@ internal sealed class PrimaryRole
     public async Task<bool> HandOverAsync()
     {
         MasterView view = View;
+        await WaitUntilReadyAsync();
         if (!MayHandOver())
         {
             return false;
@@ -298,6 +311,7 @@ internal sealed class PrimaryRole
     {
         HasEnded = true;
         IsReady = false;
+        _readyOrEnded.NotifyAll();
         Writes.FailAll("the primary changed before the write was acknowledged", WriteOutcome.NotPrimary);
         Watchers.Wake();
         OtherMaster.End();

@@ -363,7 +363,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLe
 
     private async Task VerifyAndAnswerAsync(List<WaitingWrite> writes)
     {
-        bool mayUseLease = writes.TrueForAll(static write => write.Transaction.IsReadOnlyRun);
+        bool mayUseLease = writes.TrueForAll(static write => write.Transaction.IsRead);
         if ((mayUseLease && lease.IsHeldIn(primary.View)) || await primary.Verifier.VerifyAsync())
         {
             AnswerIfAcknowledgeable(writes);

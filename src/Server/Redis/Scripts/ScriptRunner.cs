@@ -164,11 +164,7 @@ internal sealed class ScriptRunner(Backend backend)
         var loaded = new KeySpace([], backend.Time.GetUtcNow(), backend.MaxValueBytes);
         if (keys.Length > 0)
         {
-            RunOutcome load = await backend.Runs.SendAsync(
-                [InternalCommands.Load(keys)],
-                mayWrite: false,
-                began: first.Began
-            );
+            RunOutcome load = await backend.Runs.LoadForScriptsAsync(InternalCommands.Load(keys), first.Began);
             if (load.Result is not { Replies: [[(byte)'+', ..] reply] })
             {
                 // The first command fails, unless the keys of the others may be the cause.

@@ -31,6 +31,9 @@ internal sealed class RunSender(Backend backend, Random random)
     /// </summary>
     public static readonly TimeSpan MaxCollectTime = TimeSpan.FromMilliseconds(20);
 
+    // The runs of a request have the deadline of the oldest one. So a run that has waited this long must not join.
+    private static readonly TimeSpan MaxAgeToJoin = TimeSpan.FromMilliseconds(100);
+
     // No attempt begins later than this after the start of a command. The margin before MaxWait lets a run that was
     // never sent fail with "nothing was done", and not with an unknown outcome.
     private static readonly TimeSpan AttemptDeadline = Backend.MaxWait - TimeSpan.FromMilliseconds(250);
@@ -68,7 +71,7 @@ internal sealed class RunSender(Backend backend, Random random)
         long start = began ?? Time.GetTimestamp();
         if (!mayWrite)
         {
-            Transaction read = Transaction.OfRun(commands, token: null, backend.MaxValueBytes);
+            Transaction read = Transaction.OfRun(commands, token: null, backend.MaxValueBytes) with { IsRead = true };
             RunOutcome outcome = await SendUntilAnsweredAsync(read, start, clientGone);
             return outcome with { Unsettled = unsettled };
         }
@@ -78,9 +81,11 @@ internal sealed class RunSender(Backend backend, Random random)
             return failure;
         }
 
-        // The runs of a request have one deadline, so a run that has already waited must not join.
-        bool hasWaited = unsettled is not null || began is not null;
-        if (!hasWaited && TryJoin(commands, start, clientGone) is { } part)
+        // A run that the primary has not reached joins the next request.
+        bool mayShare = unsettled is null && began is null;
+        while (
+            mayShare && Time.GetElapsedTime(start) < MaxAgeToJoin && TryJoin(commands, start, clientGone) is { } part
+        )
         {
             RunOutcome shared = await part.Request.Outcome.Task;
             if (part.OutcomeIn(shared) is { } own)
@@ -91,6 +96,16 @@ internal sealed class RunSender(Backend backend, Random random)
 
         Transaction alone = Transaction.OfRun(commands, NewToken(), backend.MaxValueBytes);
         return await SendUntilAnsweredAsync(alone, start, clientGone);
+    }
+
+    /// <summary>
+    /// Sends a command that loads the keys of scripts. The result decides whether the scripts write, so it must not
+    /// rest on the primary's lease.
+    /// </summary>
+    public ValueTask<RunOutcome> LoadForScriptsAsync(Command load, long began)
+    {
+        Transaction request = Transaction.OfRun([load], token: null, backend.MaxValueBytes);
+        return SendUntilAnsweredAsync(request, began, CancellationToken.None);
     }
 
     /// <summary>
@@ -124,11 +139,11 @@ internal sealed class RunSender(Backend backend, Random random)
         {
             if (_collecting is not null && _collecting.SizeBytes + bytes <= MaxSharedBytes)
             {
-                return _collecting.Add(commands, bytes, clientGone);
+                return _collecting.Add(commands, bytes, began, clientGone);
             }
 
-            _collecting = new SharedRequest(began);
-            part = _collecting.Add(commands, bytes, clientGone);
+            _collecting = new SharedRequest();
+            part = _collecting.Add(commands, bytes, began, clientGone);
             previous = _lastSent;
         }
 
@@ -264,11 +279,11 @@ internal sealed class RunSender(Backend backend, Random random)
     }
 
     // The runs of several connections, one after the other. Guarded by _lock while the request collects runs.
-    private sealed class SharedRequest(long began)
+    private sealed class SharedRequest
     {
         private int _keyCount;
 
-        public long Began => began;
+        public long Began { get; private set; } = long.MaxValue;
 
         public List<Command> Commands { get; } = [];
 
@@ -280,12 +295,13 @@ internal sealed class RunSender(Backend backend, Random random)
 
         public TaskCompletionSource<RunOutcome> Outcome { get; } = new();
 
-        public Part Add(Command[] run, int bytes, CancellationToken clientGone)
+        public Part Add(Command[] run, int bytes, long began, CancellationToken clientGone)
         {
             var part = new Part(this, run, FirstCommand: Commands.Count, FirstKey: _keyCount);
             Commands.AddRange(run);
             RunLengths.Add(run.Length);
             ClientsGone.Add(clientGone);
+            Began = Math.Min(Began, began);
             SizeBytes += bytes;
             _keyCount += Command.CountKeys(run);
             return part;
