@@ -3,13 +3,13 @@
 #   - Valkey makes the same promise: it has a replica, both sync each write, and WAITAOF follows each pipeline of writes.
 #   - Kvrocks syncs each write to one disk.
 # The reads get random keys that have an expiry, as sessions do. Installs the peers from conda-forge with micromamba,
-# unless BENCH_PEERS names a folder that has them.
+# unless BENCH_PEERS names a folder that has them. At the end, SET runs at full speed for some minutes.
 #
-#   bench/redis.sh [ROUNDS [SECONDS [KEYS]]]        default: 5 rounds of 3 s for each case, a million keys
+#   bench/redis.sh [ROUNDS [SECONDS [KEYS [MINUTES]]]]        default: 5 rounds of 3 s, a million keys, 10 minutes
 set -euo pipefail
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
-rounds=${1:-5} seconds=${2:-3} keys=${3:-1000000}
+rounds=${1:-5} seconds=${2:-3} keys=${3:-1000000} minutes=${4:-10}
 need curl dotnet
 disk=$(on_disk)
 publish src/Silo
@@ -79,3 +79,14 @@ for case in "${cases[@]}"; do
   echo "| $text | $(median "$work/$node.rates") | $(median "$work/valkey.rates") | $(median "$work/kvrocks.rates") |" \
     "$ratio | ${target:+$target, $(met "$ratio" '>=' "$target")} |"
 done
+
+# --- A steady load shows whether compactions and purges keep up.
+((minutes > 1)) || exit 0
+for peer in valkey replica kvrocks; do stop $peer; done
+for ((minute = 1; minute <= minutes; minute++)); do
+  seconds=60 rate primary set 50 16 >>"$work/steady"
+done
+ratio=$(awk 'NR == 1 { first = $1 } END { printf "%.2f\n", $1 / first }' "$work/steady")
+echo
+echo "\`SET\` in pipelines of 16, minute by minute: $(paste -s -d ' ' "$work/steady")."
+echo "The last minute has $ratio of the first. Target: 0.7, $(met "$ratio" '>=' 0.7)."
