@@ -186,7 +186,7 @@ echo "\`bench/failover.sh $*\`: milliseconds from the last acknowledgement befor
 echo
 echo "| lost under writes | rounds | median ms | maximum ms | target | |"
 echo "| --- | --- | --- | --- | --- | --- |"
-row "primary, kill -9" killed 1000 3000
+row "primary, kill -9" killed 600 3000
 row "primary, SIGSTOP" stopped 3000
 row "primary and registry on one silo, kill -9" both 2000
 row "secondary, SIGSTOP" secondary 2000

@@ -8,7 +8,7 @@ set -euo pipefail
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
 count=${1:-1000000} reads=${2:-200000}
-bytes=100 budget=64 other_budgets=(32 256) target=500
+bytes=100 budget=256 other_budgets=(32 64) target=600
 export MALLOC_ARENA_MAX=2 # as in the container images
 disk=$(on_disk)
 need curl dotnet

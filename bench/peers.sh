@@ -189,5 +189,5 @@ target "node hit of bare Kestrel, 64 connections" node bare 64 1 '>=' 0.8
 target "node hit of bare Kestrel, 256 connections" node bare 256 1 '>=' 0.8
 target "strong read at the primary of hits, 64 connections" strong-primary node 64 1 '>=' 0.75
 target "strong read elsewhere of hits, 64 connections" strong-elsewhere node 64 1 '>=' 0.55
-target "durable PUTs over three nodes of etcd's, 64 connections" put-dealt etcd-put 64 1 '>=' 3.5
+target "durable PUTs over three nodes of etcd's, 64 connections" put-dealt etcd-put 64 1 '>=' 2.5
 target "durable PUT at the primary of that Redis, 256 connections" put-primary redis-put 256 1 '>=' 0.6

@@ -11,7 +11,6 @@ namespace Diststore.EndToEnd.Tests;
 /// <summary>
 /// Messages and invalidations while nodes are killed and paused. The tests share a cluster, and leave it complete.
 /// </summary>
-[Trait("Category", "long")]
 public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutputHelper output)
     : IClassFixture<RedisProgramsTests.Servers>
 {
@@ -24,7 +23,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
 
     private IPEndPoint[] Everywhere => [.. Cluster.Nodes.Select(At), servers.Gateway];
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "long")]
     public async Task SignalR_FusionCache_and_data_protection_do_the_same_as_with_Redis_also_after_kills()
     {
         (SiloProcess primary, SiloProcess secondary, SiloProcess third) = await RolesAsync();
@@ -53,7 +52,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
     }
 
     /// <summary><c>DISTSTORE_MESSAGES</c> sets the least number of acknowledged messages.</summary>
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "long")]
     public async Task Messages_arrive_in_order_and_once_or_the_subscriber_is_disconnected()
     {
         await RolesAsync();
@@ -85,7 +84,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
     /// Both libraries read at a node and at the gateway. Only the gateway keeps its connections during the restore.
     /// <c>DISTSTORE_REDIS_PY</c> can name a folder with redis-py 5.1 or later.
     /// </summary>
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task No_read_from_the_near_cache_of_redis_py_or_node_redis_is_older_than_the_bound()
     {
         (SiloProcess primary, SiloProcess secondary, SiloProcess own) = await RolesAsync();
