@@ -27,6 +27,7 @@ internal static class Mutation
         {
             Parallel.ForEach(
                 Partitioner.Create(Enumerable.Range(0, seeds), EnumerablePartitionerOptions.NoBuffering),
+                new ParallelOptions { MaxDegreeOfParallelism = Environment.ProcessorCount },
                 (seed, loop) =>
                 {
                     if (FindFailure(name, seed) is { } failure)
