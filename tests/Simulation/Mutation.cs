@@ -71,6 +71,7 @@ internal static class Mutation
             "FirstMissesCount" => () => new SimCluster(seed).RunRestartingRegistries(times: 10),
             "LeaseNotAwaited" or "LeaseFromReply" or "LeaseNeverEnds" or "StrongWithoutConfirmation" => () =>
                 new SimCluster(seed).RunReplacingPrimaryWithLease(),
+            "WaitersSurviveRole" => () => new SimCluster(seed).RunRejoiningWithWaitingWrite(),
             "IgnoreEpochOnReplicate" => () => new SimCluster(seed).RunReturningFormerPrimary(),
             "CommittedReadAfterLog" => () => CommittedPositionScenarios.ElectDuringWrites(seed),
             "CommittedFromLogEnds" => () => CommittedPositionScenarios.ElectWithoutPendingWrite(seed),

@@ -54,6 +54,10 @@ public sealed class ProtocolTests
         new SimCluster(seed: 1).RunReturningFormerPrimary();
 
     [Fact]
+    public void A_write_that_waits_at_a_former_primary_ends_with_its_role() =>
+        new SimCluster(seed: 1).RunRejoiningWithWaitingWrite();
+
+    [Fact]
     public void A_restarted_registry_tolerates_one_lost_ping() =>
         new SimCluster(seed: 1).RunRestartingRegistries(times: 10);
 

@@ -1,5 +1,6 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 
 namespace Diststore.Simulation;
@@ -28,6 +29,36 @@ internal sealed partial class SimCluster
         WriteResult written = Call(former, static node => node.WriteAsync(new Write("key", [2])));
         ReadResult read = Call(Masters[0], static node => node.GetAsync("key", new ReadOptions(IsStrong: true)));
         _pump.Require(!written.IsAcknowledged || read.Entry?.Value?[0] == 2, "a replaced primary acknowledged a write");
+    }
+
+    /// <summary>
+    /// Cuts a primary off while a write waits there. The next primary orders another write at the same sequence, and
+    /// the former primary then syncs as a learner. Its own write is lost, and must not be acknowledged.
+    /// </summary>
+    public void RunRejoiningWithWaitingWrite()
+    {
+        Call(Nodes[0], static node => node.WriteAsync(new Write("key", [1])));
+        RunFor(Settling);
+        SimNode former = Masters[0];
+        SimNode next = Masters[1];
+        var request = new WriteRequest(Storage.View!.Epoch, Transaction.Of(new Write("key", [2])));
+        _network.Separate(
+            former.Name,
+            Nodes.Select(static node => node.Name).Concat(RegistryNames).Except([former.Name])
+        );
+        Task<WriteReply>? waiting = null;
+        former.Scheduler.Post(() => waiting = former.Node!.WriteOnPrimaryAsync(request));
+        RunFor(Settling);
+        Call(next, static node => node.WriteAsync(new Write("key", [3])));
+
+        _network.HealLinks();
+        RunFor(Settling);
+        RequireTwoMasters();
+
+        _pump.Require(
+            waiting is { IsCompletedSuccessfully: true, Result.Status: WriteOutcome.Unknown },
+            "a write that waited at a former primary did not end as unknown"
+        );
     }
 
     /// <summary>
