@@ -284,10 +284,14 @@ public sealed class ProtocolTests
         AssertMean(20, "expiry checks", static run => run.ExpiryChecks);
         AssertMean(histories, "histories", static run => run.Histories);
         AssertMean(3, "views", static run => run.Views);
+        if (isFullRange)
+        {
+            // There are only a few in twenty runs, so ten runs can have none.
+            AssertMean(0, "replayed transfers", static run => run.ReplayedTransfers);
+        }
+
         if (to - from >= SeedsForMeans)
         {
-            // There are about seven in twenty runs.
-            AssertMean(0, "replayed transfers", static run => run.ReplayedTransfers);
             AssertMean(2, "relayed writes", static run => run.RelayedWrites);
         }
 
