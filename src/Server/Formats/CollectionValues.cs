@@ -1,8 +1,10 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using System.Globalization;
 using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
+using Diststore.Core.Model.Entries;
 
 namespace Diststore.Server.Formats;
 
@@ -16,121 +18,147 @@ internal enum ValueKind
     SortedSet,
 }
 
-/// <summary>
-/// The format of the values that are no strings: items, each with its length in front (<c>docs/formats.md</c>). An item
-/// is held as a text with one character for each byte, so that it can be compared and be a dictionary's key.
-/// </summary>
+/// <summary>The format of the values that are no strings (<c>docs/formats.md</c>).</summary>
 internal static class CollectionValues
 {
-    /// <summary>The maximum length of a value, in bytes. Each change writes all of it.</summary>
-    public const int MaxBytes = 256 * 1024;
+    /// <summary>The bytes of the hash in front of a field, in the key of an item.</summary>
+    public const int HashBytes = sizeof(uint);
 
-    /// <summary>The bytes in front of an item.</summary>
-    public const int LengthBytes = 4;
+    /// <summary>The bytes of the score in front of a member, in the key of an item.</summary>
+    public const int ScoreBytes = sizeof(ulong);
 
-    private const string Prefix = "application/vnd.diststore.";
+    private const ulong SignBit = 1UL << 63;
+
+    // In the order of ValueKind.
+    private static readonly string[] Names = ["string", "hash", "list", "set", "zset"];
+    private static readonly string[] MediaTypes = Array.ConvertAll(Names, static name => PagedValues.Prefix + name);
 
     /// <summary>Returns the type of a value with this media type.</summary>
-    public static ValueKind KindOf(string? mediaType) =>
-        mediaType switch
-        {
-            Prefix + "hash" => ValueKind.Hash,
-            Prefix + "list" => ValueKind.List,
-            Prefix + "set" => ValueKind.Set,
-            Prefix + "zset" => ValueKind.SortedSet,
-            _ => ValueKind.String,
-        };
-
-    /// <summary>Returns the name of a type in Redis.</summary>
-    public static string NameOf(ValueKind kind) =>
-        kind == ValueKind.SortedSet ? "zset" : kind.ToString().ToLowerInvariant();
-
-    public static string MediaTypeOf(ValueKind kind) => Prefix + NameOf(kind);
-
-    /// <summary>Returns whether the items are pairs: a field and its value, or a member and its score.</summary>
-    public static bool HasPairs(ValueKind kind) => kind is ValueKind.Hash or ValueKind.SortedSet;
-
-    /// <summary>
-    /// Returns the items; <see langword="null"/> if the value is malformed. An HTTP client can store any bytes.
-    /// </summary>
-    public static List<string>? Decode(ValueKind kind, ReadOnlySpan<byte> value)
+    public static ValueKind KindOf(string? mediaType)
     {
-        var items = new List<string>();
-        while (
-            value.Length <= MaxBytes
-            && BinaryPrimitives.TryReadUInt32BigEndian(value, out uint length)
-            && length <= value.Length - LengthBytes
-        )
+        if (mediaType is null || !mediaType.StartsWith(PagedValues.Prefix, StringComparison.Ordinal))
         {
-            items.Add(Encoding.Latin1.GetString(value.Slice(LengthBytes, (int)length)));
-            value = value[(LengthBytes + (int)length)..];
+            return ValueKind.String;
         }
 
-        return value.IsEmpty && items.Count > 0 && (!HasPairs(kind) || items.Count % 2 == 0) ? items : null;
+        if (PagedValues.TreeOf(mediaType) is not null)
+        {
+            mediaType = mediaType[..mediaType.IndexOf(';', StringComparison.Ordinal)];
+        }
+
+        int index = Array.IndexOf(MediaTypes, mediaType);
+        return index < 0 ? ValueKind.String : (ValueKind)index;
     }
 
-    /// <summary>
-    /// Returns the value; <see langword="null"/> if it would be longer than <paramref name="maxBytes"/>.
-    /// </summary>
-    public static byte[]? Encode(IReadOnlyCollection<string> items, long maxBytes)
+    /// <summary>Returns the name of a type in Redis.</summary>
+    public static string NameOf(ValueKind kind) => Names[(int)kind];
+
+    /// <summary>Returns the media type of a collection that is not paged.</summary>
+    public static string MediaTypeOf(ValueKind kind) => MediaTypes[(int)kind];
+
+    /// <summary>Returns the number of trees of a collection. A sorted set has a second one, from member to score.</summary>
+    public static int TreeCountOf(ValueKind kind) => kind == ValueKind.SortedSet ? 2 : 1;
+
+    /// <summary>Reads the trees of a collection that is not paged. Returns null if the value is malformed.</summary>
+    public static TopPage[]? ReadTrees(ValueKind kind, byte[] value)
     {
-        long bytes = items.Sum(static item => (long)LengthBytes + item.Length);
-        if (bytes > maxBytes)
+        var reader = new PageReader(value);
+        var trees = new TopPage[TreeCountOf(kind)];
+        try
+        {
+            for (int i = 0; i < trees.Length; i++)
+            {
+                trees[i] = TopPage.Read(reader);
+            }
+        }
+        catch (FormatException)
         {
             return null;
         }
 
-        byte[] value = new byte[bytes];
-        int at = 0;
-        foreach (string item in items)
+        bool areLeaves = Array.TrueForAll(trees, static tree => tree.Page.IsLeaf && tree.Page.Count > 0);
+        if (!reader.IsAtEnd || !areLeaves)
         {
-            BinaryPrimitives.WriteInt32BigEndian(value.AsSpan(at), item.Length);
-            at += LengthBytes + Encoding.Latin1.GetBytes(item, value.AsSpan(at + LengthBytes));
+            return null;
         }
 
-        return value;
+        int minKeyBytes = PrefixBytesOf(kind);
+        return trees[0].Page.Items.TrueForAll(item => item.Key.Length >= minKeyBytes) ? trees : null;
     }
 
-    /// <summary>Returns a value as JSON; <see langword="null"/> if it is malformed.</summary>
+    /// <summary>Returns a number whose order is that of the scores. Both zeros have the same one.</summary>
+    public static ulong OrderOf(double score)
+    {
+        ulong bits = BitConverter.DoubleToUInt64Bits(score + 0.0);
+        return score < 0 ? ~bits : bits | SignBit;
+    }
+
+    /// <summary>Reads the score whose <see cref="OrderOf"/> the bytes begin with.</summary>
+    public static double ReadScore(ReadOnlySpan<byte> bytes)
+    {
+        ulong order = BinaryPrimitives.ReadUInt64BigEndian(bytes);
+        return BitConverter.UInt64BitsToDouble(order >= SignBit ? order & ~SignBit : ~order);
+    }
+
+    /// <summary>Returns a collection that is not paged as JSON; null if it is malformed.</summary>
     public static byte[]? ToJson(ValueKind kind, byte[] value)
     {
-        if (Decode(kind, value) is not { } items)
+        if (ReadTrees(kind, value) is not { } trees)
         {
             return null;
         }
 
         var buffer = new ArrayBufferWriter<byte>();
-        using (var json = new Utf8JsonWriter(buffer))
+        using var json = new Utf8JsonWriter(buffer);
+        List<Item> items = trees[0].Page.Items;
+        if (kind is ValueKind.List or ValueKind.Set)
         {
-            (HasPairs(kind) ? (Action)json.WriteStartObject : json.WriteStartArray)();
-            foreach ((int i, byte[] item) in items.Select(Encoding.Latin1.GetBytes).Index())
-            {
-                if (HasPairs(kind) && i % 2 == 0)
-                {
-                    json.WritePropertyName(Encoding.UTF8.GetString(item));
-                }
-                else
-                {
-                    WriteItem(json, item);
-                }
-            }
-
-            (HasPairs(kind) ? (Action)json.WriteEndObject : json.WriteEndArray)();
+            json.WriteStartArray();
+            items.ForEach(item => WriteBytes(json, kind == ValueKind.List ? item.Value : item.Key[HashBytes..]));
+            json.WriteEndArray();
+        }
+        else
+        {
+            json.WriteStartObject();
+            items.ForEach(item => WritePair(json, kind, item));
+            json.WriteEndObject();
         }
 
+        json.Flush();
         return buffer.WrittenSpan.ToArray();
     }
 
-    private static void WriteItem(Utf8JsonWriter json, byte[] item)
-    {
-        if (Utf8.IsValid(item))
+    private static int PrefixBytesOf(ValueKind kind) =>
+        kind switch
         {
-            json.WriteStringValue(item);
+            ValueKind.List => 0,
+            ValueKind.SortedSet => ScoreBytes,
+            _ => HashBytes,
+        };
+
+    private static void WritePair(Utf8JsonWriter json, ValueKind kind, Item item)
+    {
+        json.WritePropertyName(Encoding.UTF8.GetString(item.Key.Span[PrefixBytesOf(kind)..]));
+        if (kind == ValueKind.Hash)
+        {
+            WriteBytes(json, item.Value);
+        }
+        else
+        {
+            json.WriteStringValue(ReadScore(item.Key.Span).ToString(CultureInfo.InvariantCulture));
+        }
+    }
+
+    private static void WriteBytes(Utf8JsonWriter json, ReadOnlyMemory<byte> bytes)
+    {
+        if (Utf8.IsValid(bytes.Span))
+        {
+            json.WriteStringValue(bytes.Span);
             return;
         }
 
         json.WriteStartObject();
-        json.WriteBase64String("base64", item);
+        json.WriteBase64String("base64", bytes.Span);
         json.WriteEndObject();
     }
 }

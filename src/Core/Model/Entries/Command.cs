@@ -7,8 +7,8 @@ namespace Diststore.Core.Model.Entries;
 /// </summary>
 /// <param name="Arguments">The name and the arguments, as the client sent them.</param>
 /// <param name="Keys">
-/// The keys that the command may read or write. These are the store's keys, which can differ from the Redis keys in
-/// <paramref name="Arguments"/>.
+/// The keys that the command names. These are the store's keys, which can differ from the Redis keys in
+/// <paramref name="Arguments"/>. A script can use further keys.
 /// </param>
 /// <param name="ReadsValues">
 /// True if the command needs the values of these keys, and not only their metadata (<see cref="EntryHead"/>).
@@ -21,6 +21,8 @@ namespace Diststore.Core.Model.Entries;
 /// <param name="Versions">
 /// For each of <paramref name="Keys"/>, the version that the key must still have, as after <c>WATCH</c>.
 /// </param>
+/// <param name="Work">The kind of work that the command needs, including its parts.</param>
+/// <param name="Scope">The keys and channels that a script may use; null for other commands.</param>
 [GenerateSerializer, Immutable, Alias("diststore.command")]
 public sealed record Command(
     [property: Id(0)] byte[][] Arguments,
@@ -28,18 +30,22 @@ public sealed record Command(
     [property: Id(2)] bool ReadsValues = false,
     [property: Id(3)] int Protocol = 2,
     [property: Id(4)] Command[]? Parts = null,
-    [property: Id(5)] LogPosition[]? Versions = null
+    [property: Id(5)] LogPosition[]? Versions = null,
+    [property: Id(6)] CommandWork Work = CommandWork.Short,
+    [property: Id(7)] ScriptScope? Scope = null
 )
 {
     /// <summary>
-    /// The limit in bytes for the sum of three sizes: the values that commands load, the entries that they write, and
-    /// their replies. The primary ends a batch when the batch's commands reach this limit. A single Redis transaction
-    /// must not exceed the limit.
+    /// The limit in bytes for the arguments of a command or a transaction. The primary also ends a batch when its
+    /// commands have read, written and replied this much.
     /// </summary>
     public const int MaxBytes = 4 << 20;
 
     /// <summary>The maximum number of keys, including those of the parts.</summary>
     public const int MaxKeys = 10_000;
+
+    /// <summary>The name of the command that does the work of a due row. No client can use this name.</summary>
+    public const byte DueRowName = 2;
 
     /// <summary>The approximate memory that an argument needs besides its content, in bytes.</summary>
     public const int ArgumentOverheadBytes = 32;
@@ -84,6 +90,13 @@ public sealed record Command(
         }
     }
 
+    /// <summary>Returns the command that does the next step of a due row's work.</summary>
+    public static Command OfDueRow(string key)
+    {
+        byte[] name = [DueRowName];
+        return new Command([name], [key], ReadsValues: true, Work: CommandWork.Long);
+    }
+
     /// <summary>Returns the sum of the commands' <see cref="SizeBytes"/>.</summary>
     public static int SizeOf(ReadOnlySpan<Command> commands)
     {
@@ -109,6 +122,25 @@ public sealed record Command(
     }
 }
 
+/// <summary>The kinds of work that a command can need. Each includes the kinds before it.</summary>
+public enum CommandWork
+{
+    /// <summary>Little work on the keys that the command names.</summary>
+    Short = 0,
+
+    /// <summary>Work that can take long or wait for the disk, and so needs the <see cref="ICommandThread"/>.</summary>
+    Long = 1,
+
+    /// <summary>Work of the interpreter. A script could crash it, so a script is never sent to two primaries.</summary>
+    Script = 2,
+}
+
+/// <summary>The keys and channels that a script may use.</summary>
+/// <param name="Database">The database that the client has selected.</param>
+/// <param name="AllowedPrefix">The prefix that the client's access token requires; empty for none.</param>
+[GenerateSerializer, Immutable, Alias("diststore.scriptscope")]
+public sealed record ScriptScope([property: Id(0)] int Database, [property: Id(1)] string AllowedPrefix);
+
 /// <summary>The result of a run of commands.</summary>
 /// <param name="Replies">
 /// The replies to the first commands; at least one, unless the run was withdrawn. The remaining commands were not
@@ -119,15 +151,27 @@ public sealed record Command(
 /// The newest version of each key of the evaluated commands. A deleted key has the version of its tombstone. A key with
 /// neither an entry nor a tombstone has the version zero.
 /// </param>
+/// <param name="OtherChanges">The keys that scripts have changed although no command of the run names them.</param>
+/// <param name="Times">The time that each evaluated command took; null if the batch had only short commands.</param>
 [GenerateSerializer, Immutable, Alias("diststore.runresult")]
-public sealed record RunResult([property: Id(0)] byte[]?[] Replies, [property: Id(1)] KeyVersion[] Versions);
+public sealed record RunResult(
+    [property: Id(0)] byte[]?[] Replies,
+    [property: Id(1)] KeyVersion[] Versions,
+    [property: Id(2)] KeyVersion[]? OtherChanges = null,
+    [property: Id(3)] TimeSpan[]? Times = null
+);
 
-/// <summary>Evaluates commands. Does no I/O, has no state, and never throws.</summary>
+/// <summary>Evaluates commands. All that it reads and changes is in the <see cref="KeySpace"/>.</summary>
 public interface ICommandEvaluator
 {
-    /// <summary>
-    /// Evaluates a command, and returns its reply. The reply must be an error if <see cref="KeySpace.HasValuesFor"/> is
-    /// false.
-    /// </summary>
+    /// <summary>Evaluates a command, and returns its reply.</summary>
+    /// <exception cref="Stores.StoreFailedException">The store cannot be read. All other errors are replies.</exception>
     byte[] Evaluate(Command command, KeySpace keys);
+}
+
+/// <summary>The thread that evaluates the batches with long commands, so that they do not block the node.</summary>
+public interface ICommandThread
+{
+    /// <summary>Runs the evaluation of a batch. If <paramref name="clock"/> shows no progress, the process ends.</summary>
+    Task RunAsync(Action evaluate, CommandClock clock);
 }

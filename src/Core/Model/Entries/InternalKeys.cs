@@ -3,8 +3,8 @@ using System.Buffers.Text;
 namespace Diststore.Core.Model.Entries;
 
 /// <summary>
-/// The keys of internal rows. They begin with NUL, which other keys cannot contain. Batches, syncs and backups include
-/// internal rows. Counts, listings, the change feed and invalidations do not.
+/// The keys of internal rows. They begin with NUL, which other keys cannot contain, and a letter for their kind.
+/// Batches, syncs and backups include internal rows. Counts, listings, the change feed and invalidations do not.
 /// </summary>
 public static class InternalKeys
 {
@@ -24,12 +24,17 @@ public static class InternalKeys
     /// <summary>The lowest key that is not internal.</summary>
     public const string FirstUserKey = "\u0001";
 
-    private const int HashBytes = 32;
+    /// <summary>The beginning of the rows that hold Redis scripts, and lists of them.</summary>
+    public const string ScriptPrefix = "\0l";
+
+    private const string RecordPrefix = "\0r";
+    private const string ShortRecordPrefix = "\0s";
+    private const string PagePrefix = "\0p";
+    private const string DueRowPrefix = "\0d";
 
     // Short-lived records use a shorter hash to save space. There can be millions of such records, and the store keeps
     // each row key twice: in the record's row and in the change index.
     private const int ShortHashBytes = 16;
-    private static readonly int ShortKeyLength = 1 + Base64Url.GetEncodedLength(ShortHashBytes);
 
     /// <summary>Returns whether a key is internal.</summary>
     public static bool IsInternal(string key)
@@ -39,20 +44,21 @@ public static class InternalKeys
     }
 
     /// <summary>
-    /// Returns the row key of an idempotency record: NUL and the hash of the client's idempotency key, in hex.
+    /// Returns the row key of an idempotency record, which has the hash of the client's idempotency key in hex.
     /// </summary>
-    public static string IdempotencyRecord(ReadOnlySpan<byte> sha256) => "\0" + Convert.ToHexStringLower(sha256);
+    public static string IdempotencyRecord(ReadOnlySpan<byte> sha256) =>
+        RecordPrefix + Convert.ToHexStringLower(sha256);
 
     /// <summary>
-    /// Returns the row key of a short-lived idempotency record: NUL and half of the hash, in Base64 for URLs.
+    /// Returns the row key of a short-lived idempotency record, which has half of the hash in Base64 for URLs.
     /// </summary>
     /// <param name="recordKey">The result of <see cref="IdempotencyRecord"/> for the same idempotency key.</param>
     public static string ShortIdempotencyRecord(string recordKey)
     {
         ArgumentNullException.ThrowIfNull(recordKey);
-        ReadOnlySpan<char> hexDigits = recordKey.AsSpan(start: 1, length: 2 * ShortHashBytes);
+        ReadOnlySpan<char> hexDigits = recordKey.AsSpan(RecordPrefix.Length, length: 2 * ShortHashBytes);
         byte[] shortHash = Convert.FromHexString(hexDigits);
-        return "\0" + Base64Url.EncodeToString(shortHash);
+        return ShortRecordPrefix + Base64Url.EncodeToString(shortHash);
     }
 
     /// <summary>
@@ -71,8 +77,42 @@ public static class InternalKeys
     }
 
     /// <summary>Returns whether a key is that of an <see cref="IdempotencyRecord"/>.</summary>
-    public static bool IsIdempotencyRecord(string key) => IsInternal(key) && key.Length == 1 + (2 * HashBytes);
+    public static bool IsIdempotencyRecord(string key) => HasPrefix(key, RecordPrefix);
 
     /// <summary>Returns whether a key is that of a <see cref="ShortIdempotencyRecord"/>.</summary>
-    public static bool IsShortIdempotencyRecord(string key) => IsInternal(key) && key.Length == ShortKeyLength;
+    public static bool IsShortIdempotencyRecord(string key) => HasPrefix(key, ShortRecordPrefix);
+
+    /// <summary>Returns the beginning of the keys of all pages of a collection.</summary>
+    public static string PagesOf(string treeId) => $"{PagePrefix}{treeId}/";
+
+    /// <summary>Returns whether a key is that of a page. Pages count toward the quota.</summary>
+    public static bool IsPage(string key) => HasPrefix(key, PagePrefix);
+
+    /// <summary>
+    /// Returns the key of a due row: work on a tree that the primary does in steps. The row's expiry time says when.
+    /// </summary>
+    /// <param name="treeId">The tree.</param>
+    /// <param name="work">The name of the work; empty for the deletion of a dropped tree.</param>
+    public static string DueRow(string treeId, string work = "") => $"{DueRowPrefix}{treeId}/{work}";
+
+    /// <summary>Returns the arguments of <see cref="DueRow"/>.</summary>
+    public static (string TreeId, string Work) ReadDueRow(string key)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        int slash = key.IndexOf('/', StringComparison.Ordinal);
+        return (key[DueRowPrefix.Length..slash], key[(slash + 1)..]);
+    }
+
+    /// <summary>Returns whether a key is that of a <see cref="DueRow"/>.</summary>
+    public static bool IsDueRow(string key) => HasPrefix(key, DueRowPrefix);
+
+    /// <summary>
+    /// Returns whether the digest of a store covers a key: all keys of users, pages, due rows and scripts. Each master
+    /// purges idempotency records at its own time, so the digest cannot cover those.
+    /// </summary>
+    public static bool IsInDigest(string key) =>
+        !IsInternal(key) || IsPage(key) || IsDueRow(key) || HasPrefix(key, ScriptPrefix);
+
+    private static bool HasPrefix(ReadOnlySpan<char> key, string prefix) =>
+        key.StartsWith(prefix, StringComparison.Ordinal);
 }

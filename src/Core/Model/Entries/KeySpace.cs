@@ -1,123 +1,147 @@
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+
 namespace Diststore.Core.Model.Entries;
 
 /// <summary>
-/// The entries that a run of Redis commands works on: the stored state of its keys, overlaid with the changes that its
-/// commands have made so far. Not thread-safe.
+/// The entries that the Redis commands of a batch work on: the stored entries, overlaid with the changes so far. An
+/// entry that was not read ahead is read on demand. Only one batch is under way, so the store stands still meanwhile.
+/// Methods throw <see cref="WorkLimitException"/> if the current command exceeds a limit, and
+/// <see cref="StoreFailedException"/> if the store cannot be read. Not thread-safe.
 /// </summary>
 public sealed class KeySpace
 {
-    // If a run overwrites a value that the same run wrote, the overwritten value never reaches the disk. Such a value
-    // costs about a sixteenth of the work of a stored value. So only a sixteenth of its size stays in UsedBytes.
-    private const int OverwrittenCostDivisor = 16;
+    /// <summary>The bytes that one command, script or transaction may read from the store.</summary>
+    public const int MaxReadBytes = 32 << 20;
 
-    // The placeholder for the version of a changed key. The key gets its real version at the end of the run.
+    /// <summary>The bytes of the entries and messages that one command, script or transaction may leave.</summary>
+    public const int MaxWrittenBytes = 16 << 20;
+
+    /// <summary>The time that one command or transaction may take, see <see cref="CommandClock"/>.</summary>
+    public static readonly TimeSpan MaxTime = TimeSpan.FromSeconds(1);
+
+    // Copying a value in memory costs about a sixteenth of reading or writing it.
+    private const int CopyCostDivisor = 16;
+
+    // The placeholder for the version of a changed key. The key gets its real version at the end of the batch.
     private static readonly LogPosition PendingVersion = new(long.MaxValue, long.MaxValue);
 
     private readonly Dictionary<string, KeyState> _stored;
-    private readonly Dictionary<string, KeyState> _changed = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, Change> _changed = new(StringComparer.Ordinal);
+    private readonly List<string> _newTrees = [];
+    private readonly List<Message> _messages = [];
 
-    // For each key that the current command has changed: the key's state in _changed before the command, or null if no
-    // earlier command of the run had changed the key.
-    private readonly Dictionary<string, KeyState?> _undo = new(StringComparer.Ordinal);
-    private HashSet<string>? _keysWithCountedValue; // keys whose stored value is already counted in UsedBytes
+    // The steps that have begun, the outermost first. Only the first _stepCount are open; the others wait for reuse.
+    private readonly List<Step> _steps = [];
+    private int _stepCount;
+    private int _commandNumber;
+    private int _idCount;
+    private long _readBytes; // by the current command
+    private long _writtenBytes; // by the current command
 
-    internal KeySpace(
-        Dictionary<string, KeyState> stored,
-        DateTimeOffset now,
-        long maxValueBytes,
-        bool isRedisQuotaReached = false
-    )
+    internal KeySpace(Dictionary<string, KeyState> stored, DateTimeOffset now, TimeProvider time, Random random)
     {
         _stored = stored;
         Now = now;
-        MaxValueBytes = maxValueBytes;
-        IsRedisQuotaReached = isRedisQuotaReached;
+        Clock = new CommandClock(time);
+        Clock.Restart();
+        Random = random;
     }
 
-    /// <summary>The time on the primary's clock. It is the same for all commands of a run.</summary>
+    /// <summary>The time on the primary's clock. It is the same for all commands of a batch.</summary>
     public DateTimeOffset Now { get; }
 
-    /// <summary>The maximum length of a value, in bytes.</summary>
-    public long MaxValueBytes { get; }
+    /// <summary>Measures the time of the current command.</summary>
+    public CommandClock Clock { get; }
+
+    /// <summary>The source of chance, for commands that are not <see cref="CommandWork.Short"/>.</summary>
+    public Random Random { get; }
+
+    /// <summary>The maximum length of a string, in bytes.</summary>
+    public long MaxValueBytes { get; internal set; } = Command.MaxBytes;
 
     /// <summary>
     /// True if the stored data has reached 90 % of its quota. Redis commands that store more are then refused, because
     /// the last 10 % are reserved for HTTP writes.
     /// </summary>
-    public bool IsRedisQuotaReached { get; }
+    public bool IsRedisQuotaReached { get; internal init; }
 
-    /// <summary>
-    /// A measure of the run's work so far, in bytes: the size of the values that were read, of the changed entries, and
-    /// of the commands' working memory. Callers compare it with a limit, such as <see cref="Command.MaxBytes"/>.
-    /// </summary>
+    /// <summary>A measure of the batch's work so far: the bytes that its commands have read and written.</summary>
     public long UsedBytes { get; private set; }
 
-    /// <summary>The state of each key before the run.</summary>
-    internal Dictionary<string, KeyState> Stored => _stored;
-
-    /// <summary>The final state of each changed key.</summary>
-    internal Dictionary<string, KeyState> Changes => _changed;
+    /// <summary>The number of changes and messages of the batch so far. If it rises, a command has written.</summary>
+    public int WriteCount { get; private set; }
 
     /// <summary>
-    /// Returns the entry of a key without its value; <see langword="null"/> if the key does not exist. The key must be
-    /// one that the command names.
+    /// True if the current command has removed elements. Its reply is then their only copy, and must not be lost.
     /// </summary>
+    public bool HasRemovedElements { get; set; }
+
+    /// <summary>The store; null if all entries that the commands need were read ahead.</summary>
+    internal IStore? Store { get; init; }
+
+    /// <summary>The position of the batch's first entry. No other batch has it, so it makes ids unique.</summary>
+    internal LogPosition FirstPosition { get; init; }
+
+    /// <summary>The final entry of each changed key, without its version.</summary>
+    internal IEnumerable<Entry> Changes => _changed.Values.Select(static change => change.Entry);
+
+    /// <summary>The ids of the trees that commands have created.</summary>
+    internal IReadOnlyList<string> NewTrees => _newTrees;
+
+    /// <summary>The messages to publish after the commit.</summary>
+    internal IReadOnlyList<Message> Messages => _messages;
+
+    /// <summary>Receives each key that is changed, except for internal rows; null to collect none.</summary>
+    internal HashSet<string>? ChangedKeys { get; set; }
+
+    /// <summary>Returns the entry of a key without its value; null if the key does not exist.</summary>
     public EntryHead? Find(string key) => StateOf(key).Live;
 
-    /// <summary>
-    /// Returns the version of the last change of a key, which may be a delete; zero if there is none.
-    /// </summary>
+    /// <summary>Returns the version of the last change of a key, which may be a delete; zero without one.</summary>
     public LogPosition VersionOf(string key) => StateOf(key).Head?.Version ?? LogPosition.Zero;
 
-    /// <summary>
-    /// Returns the value of one of the command's <see cref="Command.ValueKeys"/>; <see langword="null"/> if the key
-    /// does not exist.
-    /// </summary>
+    /// <summary>Returns the value of a key; null if the key does not exist.</summary>
     public byte[]? ValueOf(string key)
     {
-        byte[]? value = StateOf(key).Value;
-        if (value is null || _changed.ContainsKey(key))
+        CheckTime();
+        KeyState state = StateOf(key);
+        if (state.Live is not null && state.Value is null)
         {
-            return value;
+            state = Load(key);
         }
 
-        _keysWithCountedValue ??= [];
-        bool isFirstRead = _keysWithCountedValue.Add(key);
-        if (isFirstRead)
-        {
-            UsedBytes += value.Length;
-        }
-
-        return value;
+        UsedBytes += (state.Value?.Length ?? 0) / CopyCostDivisor;
+        return state.Value;
     }
 
-    /// <summary>
-    /// Returns whether the values that a command needs were loaded. Values are not loaded if their total size is too
-    /// large.
-    /// </summary>
-    public bool HasValuesFor(Command command)
+    /// <summary>Returns the next existing keys with a prefix, in order, including the changes of the batch.</summary>
+    /// <param name="prefix">The prefix. Internal rows are listed only under an internal prefix.</param>
+    /// <param name="after">The key after which the page begins; null for the first page.</param>
+    /// <param name="maxKeys">The limit for the stored keys of the page.</param>
+    public HeadPage Scan(string prefix, string? after, int maxKeys)
     {
-        ArgumentNullException.ThrowIfNull(command);
-        foreach (string key in command.ValueKeys)
+        CheckTime();
+        var scan = new HeadScan(prefix, after, maxKeys, Command.MaxBytes);
+        HeadPage page = Clock.WaitForDisk(() => Store!.ScanHeads(scan));
+        foreach (EntryHead head in page.Heads)
         {
-            KeyState state = StateOf(key);
-            if (state.Live is not null && state.Value is null)
-            {
-                return false;
-            }
+            _stored.TryAdd(head.Key, new KeyState(head, Value: null));
+            AddReadBytes(head.SizeBytes);
         }
 
-        return true;
+        var keys = new SortedSet<string>(_stored.Keys.Concat(_changed.Keys).Where(IsInPage), KeyOrder.Instance);
+        return page with { Heads = [.. keys.Select(Find).OfType<EntryHead>()] };
+
+        bool IsInPage(string key) =>
+            key.StartsWith(prefix, StringComparison.Ordinal)
+            && InternalKeys.IsInternal(key) == InternalKeys.IsInternal(prefix)
+            && (after is null || KeyOrder.Instance.Compare(key, after) > 0)
+            && (page.Next is null || KeyOrder.Instance.Compare(key, page.Next) <= 0);
     }
 
-    /// <summary>
-    /// Adds the working memory of a command to <see cref="UsedBytes"/>. A batch with many costly commands then ends
-    /// sooner, and delays other writes less.
-    /// </summary>
-    public void AddUsedBytes(long bytes) => UsedBytes += bytes;
-
-    /// <summary>Stores a value, which must not change afterwards.</summary>
-    public void Put(string key, byte[] value, string? contentType, DateTimeOffset? expiresAt) =>
+    /// <summary>Stores a value, which must not change afterwards. Does not read the key.</summary>
+    public void Put(string key, byte[] value, string? contentType = null, DateTimeOffset? expiresAt = null) =>
         Set(new Entry(key, value, contentType, PendingVersion, expiresAt));
 
     /// <summary>Deletes a key. Returns whether it existed.</summary>
@@ -126,43 +150,194 @@ public sealed class KeySpace
         bool exists = Find(key) is not null;
         if (exists)
         {
-            Set(new Entry(key, Value: null, ContentType: null, PendingVersion));
+            DeleteExisting(key);
         }
 
         return exists;
     }
 
-    /// <summary>
-    /// Reverts the changes of the current command, including those of its <see cref="Command.Parts"/>.
-    /// </summary>
-    public void Undo()
+    /// <summary>Deletes a key that is known to exist, without reading it.</summary>
+    public void DeleteExisting(string key) => Set(TombstoneOf(key));
+
+    /// <summary>Returns an id that was never used in this cluster.</summary>
+    public string NewId()
     {
-        foreach ((string key, KeyState? before) in _undo)
+        _idCount++;
+        return $"{FirstPosition.Epoch:x}.{FirstPosition.Sequence:x}.{_idCount:x}";
+    }
+
+    /// <summary>Returns the id for a new tree. If no root has it at the end of the batch, the tree is dropped.</summary>
+    public string NewTreeId()
+    {
+        _newTrees.Add(NewId());
+        return _newTrees[^1];
+    }
+
+    /// <summary>Publishes a message after the batch is committed.</summary>
+    public void Publish(Message message)
+    {
+        ArgumentNullException.ThrowIfNull(message);
+        _messages.Add(message);
+        UsedBytes += message.SizeBytes;
+        AddWrite(message.SizeBytes);
+    }
+
+    /// <summary>Throws if the command has used up its time. Each loop that can take long must call this.</summary>
+    public void CheckTime()
+    {
+        if (Clock.Read() > MaxTime)
+        {
+            throw new WorkLimitException($"it takes more than {MaxTime.TotalSeconds} s");
+        }
+    }
+
+    /// <summary>Begins a step: a command, a part of a transaction, or a call of a script. Steps nest.</summary>
+    public void BeginStep()
+    {
+        if (_stepCount == _steps.Count)
+        {
+            _steps.Add(new Step());
+        }
+
+        Step step = _steps[_stepCount];
+        _stepCount++;
+        step.Former.Clear();
+        step.Counts = new Counts(WriteCount, _writtenBytes, _newTrees.Count, _messages.Count, HasRemovedElements);
+    }
+
+    /// <summary>Ends the innermost step. Its changes stay, unless an outer step is undone.</summary>
+    public void EndStep()
+    {
+        _stepCount--;
+        if (_stepCount > 0)
+        {
+            foreach ((string key, Change? former) in _steps[_stepCount].Former)
+            {
+                _steps[_stepCount - 1].Former.TryAdd(key, former);
+            }
+        }
+    }
+
+    /// <summary>Ends the innermost step, and reverts its changes and messages.</summary>
+    public void UndoStep()
+    {
+        _stepCount--;
+        Step step = _steps[_stepCount];
+        foreach ((string key, Change? former) in step.Former)
         {
             _changed.Remove(key);
-            if (before is { } state)
+            if (former is { } change)
             {
-                _changed[key] = state;
+                _changed[key] = change;
             }
         }
 
-        _undo.Clear();
+        Counts counts = step.Counts;
+        WriteCount = counts.Writes;
+        _writtenBytes = counts.WrittenBytes;
+        _newTrees.RemoveRange(counts.Trees, _newTrees.Count - counts.Trees);
+        _messages.RemoveRange(counts.Messages, _messages.Count - counts.Messages);
+        HasRemovedElements = counts.HasRemovedElements;
     }
 
-    /// <summary>Begins the next command. <see cref="Undo"/> then keeps the changes of the earlier ones.</summary>
-    internal void BeginCommand() => _undo.Clear();
+    /// <summary>Begins the next command, which has limits of its own.</summary>
+    internal void BeginCommand()
+    {
+        _commandNumber++;
+        _readBytes = 0;
+        _writtenBytes = 0;
+        HasRemovedElements = false;
+        Clock.Restart();
+    }
 
-    private KeyState StateOf(string key) => _changed.TryGetValue(key, out KeyState state) ? state : _stored[key];
+    private static Entry TombstoneOf(string key) => new(key, Value: null, ContentType: null, PendingVersion);
+
+    private KeyState StateOf(string key)
+    {
+        if (_changed.TryGetValue(key, out Change change))
+        {
+            return KeyState.Of(change.Entry);
+        }
+
+        if (!_stored.TryGetValue(key, out KeyState state))
+        {
+            state = Load(key);
+        }
+
+        // A due row stays until its work is done.
+        if (state.Live?.HasExpired(Now) != true || InternalKeys.IsInternal(key))
+        {
+            return state;
+        }
+
+        // No step undoes this tombstone. A later primary with a slower clock would otherwise see the key as live.
+        _changed[key] = new Change(TombstoneOf(key), CommandNumber: -1);
+        return StateOf(key);
+    }
+
+    private KeyState Load(string key)
+    {
+        Entry? entry = Clock.WaitForDisk(() => Store!.Read(key));
+        KeyState state = entry is null ? default : KeyState.Of(entry);
+        _stored[key] = state;
+        AddReadBytes(entry?.SizeBytes ?? Entry.OverheadBytes);
+        return state;
+    }
 
     private void Set(Entry entry)
     {
-        bool wasChanged = _changed.TryGetValue(entry.Key, out KeyState before);
-        _undo.TryAdd(entry.Key, wasChanged ? before : null);
-        _changed[entry.Key] = KeyState.Of(entry);
+        bool wasChanged = _changed.TryGetValue(entry.Key, out Change former);
+        _steps[_stepCount - 1].Former.TryAdd(entry.Key, wasChanged ? former : null);
+        _changed[entry.Key] = new Change(entry, _commandNumber);
+        if (!InternalKeys.IsInternal(entry.Key))
+        {
+            ChangedKeys?.Add(entry.Key);
+        }
 
-        // `before` has a value only if this run wrote it. See OverwrittenCostDivisor.
-        int overwrittenBytes = before.Value?.Length ?? 0;
-        int refundedBytes = overwrittenBytes - (overwrittenBytes / OverwrittenCostDivisor);
-        UsedBytes += entry.SizeBytes - refundedBytes;
+        // An entry that is overwritten within the batch never reaches the disk.
+        int overwrittenBytes = wasChanged ? former.Entry.SizeBytes : 0;
+        UsedBytes += entry.SizeBytes - overwrittenBytes + (overwrittenBytes / CopyCostDivisor);
+        bool isOwnChange = wasChanged && former.CommandNumber == _commandNumber;
+        AddWrite(isOwnChange ? entry.SizeBytes - overwrittenBytes : entry.SizeBytes);
+    }
+
+    // The limits always leave room for two values of the largest size that the operator allows.
+    private void AddReadBytes(int bytes)
+    {
+        UsedBytes += bytes;
+        _readBytes += bytes;
+        if (_readBytes > Math.Max(MaxReadBytes, 2 * MaxValueBytes))
+        {
+            throw new WorkLimitException($"it reads more than {MaxReadBytes >> 20} MiB");
+        }
+    }
+
+    private void AddWrite(int bytes)
+    {
+        WriteCount++;
+        _writtenBytes += bytes;
+        if (_writtenBytes > Math.Max(MaxWrittenBytes, 2 * MaxValueBytes))
+        {
+            throw new WorkLimitException($"it writes more than {MaxWrittenBytes >> 20} MiB");
+        }
+    }
+
+    private readonly record struct Change(Entry Entry, int CommandNumber);
+
+    private readonly record struct Counts(
+        int Writes,
+        long WrittenBytes,
+        int Trees,
+        int Messages,
+        bool HasRemovedElements
+    );
+
+    // All that is needed to undo a step.
+    private sealed class Step
+    {
+        // For each key that the step has changed: its change before the step, or null if it had none.
+        public Dictionary<string, Change?> Former { get; } = new(StringComparer.Ordinal);
+
+        public Counts Counts { get; set; }
     }
 }

@@ -29,6 +29,10 @@ namespace Diststore.Core.Model.Entries;
 /// Otherwise it returns no replies, and its idempotency record stops the attempts that arrive later.
 /// </param>
 /// <param name="IsRead">True for a run in which no command may write. The primary answers it under its lease.</param>
+/// <param name="ClientTime">
+/// If the client's previous run was slow, the time that it took at the primary; otherwise zero. The primary shares its
+/// time fairly among such clients, and serves the other clients first.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.transaction")]
 public sealed record Transaction(
     [property: Id(0)] Write[] Operations,
@@ -40,7 +44,8 @@ public sealed record Transaction(
     [property: Id(6)] bool IsRepeat = false,
     [property: Id(7)] int[]? RunLengths = null,
     [property: Id(8)] bool IsWithdrawn = false,
-    [property: Id(9)] bool IsRead = false
+    [property: Id(9)] bool IsRead = false,
+    [property: Id(10)] TimeSpan ClientTime = default
 )
 {
     /// <summary>The maximum number of operations.</summary>
@@ -69,6 +74,9 @@ public sealed record Transaction(
     public int KeyCount =>
         Operations.Length + Conditions.Length + (IdempotencyToken is null ? 0 : 1) + Command.CountKeys(Commands);
 
+    /// <summary>True if a command is a script, or has one among its parts.</summary>
+    public bool HasScript => Array.Exists(Commands ?? [], static command => command.Work == CommandWork.Script);
+
     /// <summary>Creates a write of one key.</summary>
     public static Transaction Of(Write write, IdempotencyToken? token = null) =>
         new([write], Conditions: [], IsSingleKey: true, token);
@@ -89,6 +97,12 @@ public sealed record Transaction(
         {
             IdempotencyToken = IdempotencyToken! with { Position = position },
         };
+
+    /// <summary>
+    /// Returns the attempt that follows an unknown outcome. A request with a script is withdrawn. Otherwise a script
+    /// that has crashed one master would crash the other one too.
+    /// </summary>
+    public Transaction AfterUnknownOutcome() => this with { IsRepeat = true, IsWithdrawn = IsWithdrawn || HasScript };
 
     private static int SizeOf(KeyCondition condition) =>
         Entry.OverheadBytes + (sizeof(char) * condition.Key.Length) + (condition.Value?.Length ?? 0);

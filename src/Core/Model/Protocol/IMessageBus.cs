@@ -22,8 +22,13 @@ public interface IMessageBus
 /// Its content. If it is <see langword="null"/>, nothing is delivered, and the processes only count the subscribers of
 /// the channel.
 /// </param>
+/// <param name="IsSharded">True for <c>SPUBLISH</c>, whose channels are apart from those of <c>PUBLISH</c>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.message")]
-public sealed record Message([property: Id(0)] byte[] Channel, [property: Id(1)] byte[]? Payload)
+public sealed record Message(
+    [property: Id(0)] byte[] Channel,
+    [property: Id(1)] byte[]? Payload,
+    [property: Id(2)] bool IsSharded = false
+)
 {
     /// <summary>Its approximate memory including its slot in a queue, in bytes.</summary>
     public int SizeBytes => (2 * Command.ArgumentOverheadBytes) + Channel.Length + (Payload?.Length ?? 0);

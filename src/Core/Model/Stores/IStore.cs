@@ -116,6 +116,12 @@ public interface IStore : IAsyncDisposable
     /// <summary>Reads an applied entry, which may be a tombstone.</summary>
     ValueTask<Entry?> ReadAsync(string key);
 
+    /// <summary>Reads like <see cref="ReadAsync"/>, but blocks. For the <see cref="ICommandThread"/> only.</summary>
+    Entry? Read(string key);
+
+    /// <summary>Scans like <see cref="ScanHeadsAsync"/>, but blocks. For the <see cref="ICommandThread"/> only.</summary>
+    HeadPage ScanHeads(HeadScan scan);
+
     /// <summary>
     /// Reads an applied entry from memory. The entry may be a tombstone. Returns <see langword="false"/> if the read
     /// would need the disk, or if the store is closed.
@@ -140,7 +146,8 @@ public interface IStore : IAsyncDisposable
     ValueTask<KeyPage> ScanAsync(KeyScan scan);
 
     /// <summary>
-    /// Reads the heads of applied entries in key order from one snapshot. Excludes tombstones and internal rows.
+    /// Reads the heads of applied entries in key order from one snapshot. Excludes tombstones. Excludes internal rows
+    /// too, unless the prefix is internal.
     /// </summary>
     ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan);
 

@@ -1,125 +1,147 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Server.Formats;
+using Diststore.Core.Model.Stores;
 using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Scripts;
 
 namespace Diststore.Server.Redis.Commands;
 
-/// <summary>Evaluates Redis commands: entries in, entries and a reply out. Thread-safe.</summary>
-public sealed class CommandEvaluator : ICommandEvaluator
+/// <summary>
+/// Evaluates Redis commands: entries in, entries and a reply out. Thread-safe, but only one thread at a time may
+/// evaluate scripts.
+/// </summary>
+/// <param name="pageBytes">The size at which a page of a collection is split.</param>
+public sealed class CommandEvaluator(int pageBytes = 4096) : ICommandEvaluator
 {
+    /// <summary>The maximum length of the reply of a command, a script or a transaction, in bytes.</summary>
+    internal const int MaxReplyBytes = 16 << 20;
+
     [ThreadStatic]
     private static RespWriter? _threadReply; // reused, so that a command allocates only its reply
 
-    private CommandEvaluator() { }
+    internal int PageBytes => pageBytes;
 
-    /// <summary>The evaluator. It has no state.</summary>
-    public static CommandEvaluator Instance { get; } = new();
+    /// <summary>The interpreter. The first script creates it.</summary>
+    internal LuaSandbox Lua => field ??= new LuaSandbox();
 
     /// <inheritdoc/>
     public byte[] Evaluate(Command command, KeySpace keys)
     {
         ArgumentNullException.ThrowIfNull(command);
         ArgumentNullException.ThrowIfNull(keys);
-        return Evaluate(command, keys, lua: null);
-    }
-
-    /// <summary>Evaluates a command. Only with an interpreter can it be a script, or have some.</summary>
-    internal static byte[] Evaluate(Command command, KeySpace keys, LuaSandbox? lua)
-    {
         _threadReply ??= new RespWriter();
         RespWriter reply = _threadReply;
+        reply.Clear();
         reply.Protocol = command.Protocol;
-        string? error;
+        reply.MaxBytes = Math.Max(MaxReplyBytes, 2 * keys.MaxValueBytes);
         try
         {
-            error =
-                !keys.HasValuesFor(command) ? Errors.TooLarge
-                : command.Parts is { } parts ? EvaluateTransaction(command, parts, keys, reply, lua)
-                : Evaluate(command, keys, reply, lua);
-        }
-        catch (Exception exception)
-        {
-            // Otherwise one command could end the primary, and then the next one, to which it is repeated.
-            error = Errors.Internal(exception);
-        }
-
-        if (error is null)
-        {
+            EvaluateStep(command, keys, reply, isQuotaEnforced: true);
             return reply.Take();
         }
-
-        reply.Clear();
-        keys.Undo();
-        return RespWriter.ErrorOf(error);
+        catch (WorkLimitException limit)
+        {
+            reply.Clear();
+            string subject = command.Parts is null ? "ERR the command" : "EXECABORT the transaction";
+            return RespWriter.ErrorOf($"{subject} was stopped and has changed nothing: {limit.Message}");
+        }
+        catch (Exception exception) when (exception is not (StoreFailedException or ObjectDisposedException))
+        {
+            // Otherwise one command could end the primary, and then the next one, to which it is repeated.
+            reply.Clear();
+            return RespWriter.ErrorOf(Errors.Internal(exception));
+        }
     }
 
-    /// <summary>Evaluates a command that is no transaction. Writes its reply, or returns the error.</summary>
-    internal static string? Evaluate(Command command, KeySpace keys, RespWriter reply, LuaSandbox? lua)
+    /// <summary>
+    /// Evaluates a command, a part of a transaction or a call of a script, and appends its reply. If it fails, it is
+    /// undone alone, and its reply is the error. Limits and failures of the store pass through as exceptions.
+    /// </summary>
+    /// <param name="command">The command.</param>
+    /// <param name="keys">The entries.</param>
+    /// <param name="reply">Receives the reply.</param>
+    /// <param name="isQuotaEnforced">False after a script's first write, because the script must then complete.</param>
+    internal void EvaluateStep(Command command, KeySpace keys, RespWriter reply, bool isQuotaEnforced)
     {
-        if (InternalCommands.TryEvaluate(command, keys, reply))
+        int replyStart = reply.Length;
+        keys.BeginStep();
+        try
         {
-            return null;
+            Dispatch(command, keys, reply, isQuotaEnforced);
+            keys.EndStep();
+        }
+        catch (CommandException error)
+        {
+            keys.UndoStep();
+            reply.Truncate(replyStart);
+            reply.Error(error.Message);
+        }
+        catch
+        {
+            keys.UndoStep();
+            throw;
+        }
+    }
+
+    private void Dispatch(Command command, KeySpace keys, RespWriter reply, bool isQuotaEnforced)
+    {
+        if (command.Parts is { } parts)
+        {
+            EvaluateTransaction(command, parts, keys, reply);
+            return;
+        }
+
+        if (InternalCommands.TryEvaluate(command, keys, reply, pageBytes))
+        {
+            return;
         }
 
         // The session has checked the command, but it may run another release.
         CommandInfo? info = CommandTable.Find(command.Arguments[0]);
-        Func<Call, string?>? evaluate =
-            lua is not null && info?.Kind == CommandKind.Script ? lua.Evaluate : info?.Evaluate;
-        return info is null || evaluate is null ? Errors.UnknownCommand(command.Arguments)
-            : !info.Takes(command.Arguments.Length) || info.CountKeys(command.Arguments) != command.Keys.Length
-                ? Errors.Arity(info.Name)
-            : info.Grows && keys.IsRedisQuotaReached ? Errors.DataLimitReached
-            : info.Type is { } type
-            && keys.Find(command.Keys[0]) is { } head
-            && CollectionValues.KindOf(head.ContentType) != type
-                ? Errors.WrongType
-            : evaluate(new Call(info, command, keys, reply));
+        if (info?.Evaluate is null)
+        {
+            throw new CommandException(Errors.UnknownCommand(command.Arguments));
+        }
+
+        if (!info.Takes(command.Arguments.Length) || info.Keys.CountIn(command.Arguments) != command.Keys.Length)
+        {
+            throw new CommandException(Errors.Arity(info.Name));
+        }
+
+        bool isOverQuota = isQuotaEnforced && keys.IsRedisQuotaReached && info.Has(CommandTraits.Grows);
+        Call.Require(!isOverQuota, Errors.DataLimitReached);
+
+        int writesBefore = keys.WriteCount;
+        info.Evaluate(new Call(this, info, command, keys, reply));
+        if (info.Has(CommandTraits.Removes) && keys.WriteCount > writesBefore)
+        {
+            keys.HasRemovedElements = true;
+        }
     }
 
     // The keys of EXEC itself are the watched ones. As in Redis, a part that fails does not stop the others.
-    private static string? EvaluateTransaction(
-        Command exec,
-        Command[] parts,
-        KeySpace keys,
-        RespWriter reply,
-        LuaSandbox? lua
-    )
+    private void EvaluateTransaction(Command exec, Command[] parts, KeySpace keys, RespWriter reply)
     {
-        if (
-            keys.IsRedisQuotaReached
-            && parts.Any(static part => CommandTable.Find(part.Arguments[0]) is { Grows: true })
-        )
+        if (keys.IsRedisQuotaReached && parts.Any(Grows))
         {
-            return $"EXECABORT Transaction discarded because of: {Errors.DataLimitReached}";
+            throw new CommandException($"EXECABORT Transaction discarded because of: {Errors.DataLimitReached}");
         }
 
-        if (exec.Keys.Where((key, i) => keys.VersionOf(key) != exec.Versions![i]).Any())
+        for (int i = 0; i < exec.Keys.Length; i++)
         {
-            reply.NullArray();
-            return null;
+            if (keys.VersionOf(exec.Keys[i]) != exec.Versions![i])
+            {
+                reply.NullArray();
+                return;
+            }
         }
 
-        long before = keys.UsedBytes;
         reply.Array(parts.Length);
         foreach (Command part in parts)
         {
-            if (Evaluate(part, keys, reply, lua) is { } error)
-            {
-                if (error.StartsWith(LuaSandbox.Stopped, StringComparison.Ordinal))
-                {
-                    return $"EXECABORT Transaction discarded because of: {error}";
-                }
-
-                reply.Error(error);
-            }
-
-            if (keys.UsedBytes - before + reply.Length > Command.MaxBytes)
-            {
-                return "EXECABORT Transaction discarded because its values and replies come to more than 4 MiB";
-            }
+            keys.CheckTime();
+            EvaluateStep(part, keys, reply, isQuotaEnforced: true);
         }
-
-        return null;
     }
+
+    private static bool Grows(Command part) => CommandTable.Find(part.Arguments[0])?.Has(CommandTraits.Grows) == true;
 }

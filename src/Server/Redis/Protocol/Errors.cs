@@ -14,6 +14,8 @@ internal static class Errors
     public const string WrongType = "WRONGTYPE Operation against a key holding the wrong kind of value";
     public const string Malformed =
         "ERR the value does not have the format of its media type; an HTTP client has stored it, and DEL removes it";
+    public const string DamagedCollection =
+        "ERR a page of this key is missing or damaged; restore a backup, or remove the key with DEL";
     public const string NoScript = "NOSCRIPT No matching script. Please use EVAL.";
 
     /// <summary>The cluster has no room for more data. The first words are those of Redis.</summary>

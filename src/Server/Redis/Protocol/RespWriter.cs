@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Text;
 using System.Text;
+using Diststore.Core.Model.Entries;
 
 namespace Diststore.Server.Redis.Protocol;
 
@@ -21,6 +22,9 @@ internal sealed class RespWriter(int protocol = 2)
 
     /// <summary>The version of the protocol: 2 or 3.</summary>
     public int Protocol { get; set; } = protocol;
+
+    /// <summary>The limit for the written bytes. A write beyond it throws <see cref="WorkLimitException"/>.</summary>
+    public long MaxBytes { get; set; } = long.MaxValue;
 
     /// <summary>The number of written bytes.</summary>
     public int Length => _bytes.WrittenCount;
@@ -61,8 +65,23 @@ internal sealed class RespWriter(int protocol = 2)
         _bytes.ResetWrittenCount();
     }
 
+    /// <summary>Drops all but the first bytes.</summary>
+    public void Truncate(int length)
+    {
+        _bytes.ResetWrittenCount();
+        _bytes.Advance(length);
+    }
+
     /// <summary>Appends bytes that are already encoded.</summary>
-    public void Raw(ReadOnlySpan<byte> reply) => _bytes.Write(reply);
+    public void Raw(ReadOnlySpan<byte> reply)
+    {
+        if ((long)Length + reply.Length > MaxBytes)
+        {
+            throw new WorkLimitException($"its reply has more than {MaxBytes >> 20} MiB");
+        }
+
+        _bytes.Write(reply);
+    }
 
     public void Ok() => Raw("+OK\r\n"u8);
 
@@ -90,11 +109,13 @@ internal sealed class RespWriter(int protocol = 2)
     /// <summary>Writes a string in which each character stands for one byte (Latin-1), or a null reply.</summary>
     public void Latin1BulkOrNull(string? item) => BulkOrNull(item is null ? null : Encoding.Latin1.GetBytes(item));
 
+    public void Null() => Raw(Protocol == 3 ? "_\r\n"u8 : "$-1\r\n"u8);
+
     public void BulkOrNull(byte[]? value)
     {
         if (value is null)
         {
-            Raw(Protocol == 3 ? "_\r\n"u8 : "$-1\r\n"u8);
+            Null();
         }
         else
         {
@@ -118,10 +139,10 @@ internal sealed class RespWriter(int protocol = 2)
     }
 
     /// <summary>Begins an array. Its elements follow.</summary>
-    public void Array(int count) => WriteHeader('*', count);
+    public void Array(long count) => WriteHeader('*', count);
 
     /// <summary>Begins a map. Its names and values follow.</summary>
-    public void Map(int pairs)
+    public void Map(long pairs)
     {
         if (Protocol == 3)
         {
@@ -145,20 +166,27 @@ internal sealed class RespWriter(int protocol = 2)
     }
 
     /// <summary>Begins a set. Its members follow.</summary>
-    public void Set(int count) => WriteHeader(Protocol == 3 ? '~' : '*', count);
+    public void Set(long count) => WriteHeader(Protocol == 3 ? '~' : '*', count);
 
-    /// <summary>Writes a number with a fraction, or null.</summary>
-    public void Double(string? text)
+    /// <summary>Writes a number with a fraction: a double in RESP3, and a bulk string in RESP2.</summary>
+    public void Double(double number)
     {
-        if (Protocol == 3 && text is not null)
+        string text = Numbers.Format(number);
+        if (Protocol == 3)
         {
             Raw(Encoding.ASCII.GetBytes($",{text}\r\n"));
         }
         else
         {
-            Latin1BulkOrNull(text);
+            Bulk(text);
         }
     }
+
+    /// <summary>Begins an array of pairs, which is flat in RESP2. Each pair begins with <see cref="Pair"/>.</summary>
+    public void Pairs(long count) => Array(Protocol == 3 ? count : 2 * count);
+
+    /// <summary>Begins one of the <see cref="Pairs"/>.</summary>
+    public void Pair() => Raw(Protocol == 3 ? "*2\r\n"u8 : []);
 
     private void WriteWithLength(char type, ReadOnlySpan<byte> value)
     {

@@ -1,0 +1,159 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Formats;
+using Diststore.Server.Redis.Protocol;
+
+namespace Diststore.Server.Redis.Collections;
+
+/// <summary>
+/// A list, a hash, a set or a sorted set while one command works on it. It consists of one or two trees. If each tree
+/// is a single leaf, the user's key holds them all. Otherwise the key is <em>paged</em>: it holds only a root that
+/// names the trees, and their pages are internal rows. A command must not open a key twice if it changes the key.
+/// </summary>
+internal sealed class Collection
+{
+    // Hashes and sets stay in one entry for longer, so that copies can serve sessions and flags.
+    private const int PagesInUnpagedTable = 16;
+
+    private readonly string _key;
+    private readonly PageTree?[] _trees;
+    private DateTimeOffset? _expiresAt;
+
+    private Collection(KeySpace keys, string key, ValueKind kind, int pageBytes)
+    {
+        Keys = keys;
+        _key = key;
+        Kind = kind;
+        PageBytes = pageBytes;
+        _trees = new PageTree?[CollectionValues.TreeCountOf(kind)];
+    }
+
+    public KeySpace Keys { get; }
+
+    public ValueKind Kind { get; }
+
+    /// <summary>The size at which a page is split.</summary>
+    public int PageBytes { get; }
+
+    /// <summary>The id in the keys of the pages; null if the collection is not paged.</summary>
+    public string? TreeId { get; private set; }
+
+    /// <summary>The tree with the elements. It is empty if the key does not exist.</summary>
+    public PageTree Items => TreeAt(0);
+
+    /// <summary>The second tree of a sorted set, from member to score.</summary>
+    public PageTree Index => TreeAt(1);
+
+    /// <summary>True if the index has rows whose elements were removed, see <see cref="SortedSet"/>.</summary>
+    public bool HasStaleRows => Kind == ValueKind.SortedSet && Index.Count > Items.Count;
+
+    /// <summary>True if this command has left stale rows in the index. <see cref="Save"/> then adds a due row.</summary>
+    public bool HasNewStaleRows { get; set; }
+
+    /// <summary>Opens the collection of a key. Throws <see cref="CommandException"/> if it has another type.</summary>
+    public static Collection Open(KeySpace keys, string key, ValueKind kind, int pageBytes)
+    {
+        var collection = new Collection(keys, key, kind, pageBytes);
+        if (keys.Find(key) is not { } head)
+        {
+            return collection;
+        }
+
+        if (CollectionValues.KindOf(head.ContentType) != kind)
+        {
+            throw new CommandException(Errors.WrongType);
+        }
+
+        collection._expiresAt = head.ExpiresAt;
+        collection.TreeId = PagedValues.TreeOf(head.ContentType);
+        if (collection.TreeId is null)
+        {
+            collection.ReadUnpaged(keys.ValueOf(key)!);
+        }
+
+        return collection;
+    }
+
+    /// <summary>Begins an empty collection that replaces the key when it is saved.</summary>
+    public static Collection Create(KeySpace keys, string key, ValueKind kind, int pageBytes) =>
+        new(keys, key, kind, pageBytes);
+
+    /// <summary>Opens the trees of a paged collection without its root, which may have moved.</summary>
+    public static Collection OpenTrees(KeySpace keys, string treeId, ValueKind kind, int pageBytes) =>
+        new(keys, key: "", kind, pageBytes) { TreeId = treeId };
+
+    /// <summary>Stores a copy with pages of its own under another key, with the same expiry.</summary>
+    public void CopyTo(string key)
+    {
+        var copy = new Collection(Keys, key, Kind, PageBytes) { _expiresAt = _expiresAt };
+        for (int i = 0; i < _trees.Length; i++)
+        {
+            PageTree source = TreeAt(i);
+            PageTree target = copy.TreeAt(i);
+            target.Top.Seed = source.Top.Seed;
+            foreach (Item item in source.Read(rank: 0, source.Count))
+            {
+                target.Insert(target.Count, item);
+            }
+        }
+
+        copy.HasNewStaleRows = HasStaleRows;
+        copy.Save();
+    }
+
+    /// <summary>
+    /// Stores the changes, once, and always rewrites the user's key. Deletes the key if no element is left. If the key
+    /// no longer names the trees, the primary deletes their pages later.
+    /// </summary>
+    public void Save()
+    {
+        if (Items.Count == 0)
+        {
+            Keys.Delete(_key);
+            return;
+        }
+
+        PageTree[] trees = [.. Enumerable.Range(0, _trees.Length).Select(TreeAt)];
+        if (Array.TrueForAll(trees, static tree => tree.IsLeaf) && !HasStaleRows)
+        {
+            var writer = new PageWriter();
+            Array.ForEach(trees, tree => tree.Top.Write(writer));
+            Keys.Put(_key, writer.Finish(), CollectionValues.MediaTypeOf(Kind), _expiresAt);
+            return;
+        }
+
+        TreeId ??= Keys.NewTreeId();
+        Array.ForEach(trees, static tree => tree.Save());
+        string mediaType = PagedValues.MediaTypeOf(CollectionValues.NameOf(Kind), Items.Count, TreeId);
+        Keys.Put(_key, value: [], mediaType, _expiresAt);
+        if (HasNewStaleRows)
+        {
+            DueRows.AddIndexCleaning(Keys, TreeId);
+        }
+    }
+
+    private void ReadUnpaged(byte[] value)
+    {
+        TopPage[] tops = CollectionValues.ReadTrees(Kind, value) ?? throw new CommandException(Errors.Malformed);
+        for (int i = 0; i < tops.Length; i++)
+        {
+            _trees[i] = NewTree(new StoredPages(this, i), tops[i]);
+        }
+    }
+
+    private PageTree TreeAt(int index)
+    {
+        if (_trees[index] is null)
+        {
+            var pages = new StoredPages(this, index);
+            _trees[index] = NewTree(pages, TreeId is null ? new TopPage() : pages.ReadTop());
+        }
+
+        return _trees[index]!;
+    }
+
+    private PageTree NewTree(StoredPages pages, TopPage top)
+    {
+        bool isTable = Kind is ValueKind.Hash or ValueKind.Set;
+        return new PageTree(pages, top, isTable ? PagesInUnpagedTable * PageBytes : PageBytes);
+    }
+}

@@ -1,0 +1,118 @@
+using System.Globalization;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Formats;
+using Diststore.Server.Redis.Protocol;
+
+namespace Diststore.Server.Redis.Collections;
+
+/// <summary>Reads and writes the pages of one <see cref="PageTree"/>. Each page is an internal row.</summary>
+/// <param name="collection">The collection, whose id is in the key of each page.</param>
+/// <param name="treeIndex">The index of the tree in the collection.</param>
+internal sealed class StoredPages(Collection collection, int treeIndex)
+{
+    private readonly List<long> _freed = []; // the numbers of single pages
+    private readonly List<Subtree> _cutOff = [];
+
+    public int PageBytes => collection.PageBytes;
+
+    private KeySpace Keys => collection.Keys;
+
+    /// <summary>Returns the key of a page. The top page has the number 0.</summary>
+    public static string KeyOf(string treeId, int treeIndex, long number) =>
+        string.Create(CultureInfo.InvariantCulture, $"{InternalKeys.PagesOf(treeId)}{treeIndex}/{number:x}");
+
+    public void CheckTime() => Keys.CheckTime();
+
+    public TopPage ReadTop() => TopPage.Read(Open(number: 0));
+
+    /// <summary>Loads a page unless it is loaded, and returns it.</summary>
+    public Page Load(Page page)
+    {
+        if (!page.IsLoaded)
+        {
+            long countInParent = page.Count;
+            page.Load(Open(page.Number));
+            if (page.Count != countInParent)
+            {
+                throw new CommandException(Errors.DamagedCollection);
+            }
+        }
+
+        return page;
+    }
+
+    /// <summary>Notes that a page has left the tree. Its children may still be in the tree.</summary>
+    public void Free(Page page)
+    {
+        if (page.Number != 0)
+        {
+            _freed.Add(page.Number);
+        }
+    }
+
+    /// <summary>Notes that a page has left the tree with all pages below it. Reads nothing.</summary>
+    public void FreeSubtree(Page page)
+    {
+        if (page.IsLeaf)
+        {
+            Free(page);
+        }
+        else if (page.IsLoaded)
+        {
+            Free(page);
+            page.Children.ForEach(FreeSubtree);
+        }
+        else
+        {
+            _cutOff.Add(new Subtree(treeIndex, page.Number, page.Height));
+        }
+    }
+
+    /// <summary>Stores the changed pages, deletes the freed ones, and leaves cut subtrees to a due row.</summary>
+    public void Save(TopPage top)
+    {
+        SaveChildren(top.Page, top);
+        var writer = new PageWriter();
+        top.Write(writer);
+        Keys.Put(KeyOf(number: 0), writer.Finish());
+        _freed.ForEach(number => Keys.DeleteExisting(KeyOf(number)));
+        if (_cutOff.Count > 0)
+        {
+            DueRows.AddSubtrees(Keys, collection.TreeId!, _cutOff);
+        }
+    }
+
+    // A change marks each page on its way from the top, so the pages below an unchanged page are unchanged too.
+    private void SaveChildren(Page parent, TopPage top)
+    {
+        if (parent.IsLeaf)
+        {
+            return;
+        }
+
+        foreach (Page child in parent.Children)
+        {
+            if (!child.IsChanged)
+            {
+                continue;
+            }
+
+            SaveChildren(child, top);
+            if (child.Number == 0)
+            {
+                top.LastNumber++;
+                child.Number = top.LastNumber;
+            }
+
+            var writer = new PageWriter();
+            child.Write(writer);
+            Keys.Put(KeyOf(child.Number), writer.Finish());
+        }
+    }
+
+    private string KeyOf(long number) => KeyOf(collection.TreeId!, treeIndex, number);
+
+    // A missing page must never look empty, because clients would take that as the truth.
+    private PageReader Open(long number) =>
+        new(Keys.ValueOf(KeyOf(number)) ?? throw new CommandException(Errors.DamagedCollection));
+}

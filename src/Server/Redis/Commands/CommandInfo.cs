@@ -1,0 +1,137 @@
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Server.Redis.Commands;
+
+/// <summary>Says where a command runs.</summary>
+internal enum CommandKind
+{
+    /// <summary>It only reads, so it runs on the entries that the port returns, unless it needs pages.</summary>
+    Read = 0,
+
+    /// <summary>It only reads, but needs the primary's clock or its tombstones.</summary>
+    ReadAtPrimary = 1,
+
+    /// <summary>It may write, at the primary.</summary>
+    Write = 2,
+
+    /// <summary>It concerns the connection or the server, and the session runs it.</summary>
+    Session = 3,
+
+    /// <summary>It needs several calls to the cluster, such as one for each page of keys.</summary>
+    Alone = 4,
+
+    /// <summary>It needs the interpreter or the stored scripts, at the primary.</summary>
+    Script = 5,
+
+    /// <summary>It passes a message through the primary.</summary>
+    Publish = 6,
+
+    /// <summary>It changes or describes subscriptions.</summary>
+    Listen = 7,
+}
+
+/// <summary>The properties of a command.</summary>
+[Flags]
+internal enum CommandTraits
+{
+    None = 0,
+
+    /// <summary>It needs the values of its keys, so the primary reads them ahead.</summary>
+    ReadsValues = 1,
+
+    /// <summary>It can store more. It is refused if the data is nearly at its quota.</summary>
+    Grows = 2,
+
+    /// <summary>Its reply has the elements that it removes, so the reply is never dropped.</summary>
+    Removes = 4,
+
+    /// <summary>It can take long, read pages or use chance.</summary>
+    Slow = 8,
+
+    /// <summary>It works on collections.</summary>
+    Pages = ReadsValues | Slow,
+}
+
+/// <summary>A row of the <see cref="CommandTable"/>.</summary>
+/// <param name="Name">The name in lower case.</param>
+/// <param name="Arity">The number of arguments with the name; if negative, the minimum.</param>
+/// <param name="Kind">Says where it runs.</param>
+/// <param name="Evaluate">Evaluates it and writes its reply, or throws <see cref="Protocol.CommandException"/>.</param>
+/// <param name="Traits">Its properties.</param>
+/// <param name="KeySpec">Its keys; null for the first argument, or for none without <paramref name="Evaluate"/>.</param>
+internal sealed record CommandInfo(
+    string Name,
+    int Arity,
+    CommandKind Kind,
+    Action<Call>? Evaluate = null,
+    CommandTraits Traits = CommandTraits.None,
+    KeySpec? KeySpec = null
+)
+{
+    /// <summary>Says which arguments are keys.</summary>
+    public KeySpec Keys { get; } = KeySpec ?? (Evaluate is null ? KeySpec.None : KeySpec.One);
+
+    /// <summary>Returns whether the arguments make a command read values, although its traits do not say so.</summary>
+    public Func<byte[][], bool>? ReadsValuesWith { get; init; }
+
+    /// <summary>Returns the database that the arguments name for the second key; null if they name no valid one.</summary>
+    public Func<byte[][], int?>? SecondKeyDatabase { get; init; }
+
+    /// <summary>The kind of work that it needs at the primary.</summary>
+    public CommandWork Work
+    {
+        get
+        {
+            if (Kind == CommandKind.Script)
+            {
+                return CommandWork.Script;
+            }
+
+            return Has(CommandTraits.Slow) ? CommandWork.Long : CommandWork.Short;
+        }
+    }
+
+    public bool Has(CommandTraits traits) => (Traits & traits) == traits;
+
+    /// <summary>Returns whether a command has a valid number of arguments.</summary>
+    public bool Takes(int arguments) => Arity > 0 ? arguments == Arity : arguments >= -Arity;
+
+    /// <summary>Returns the command for the primary.</summary>
+    public Command ToCommand(byte[][] arguments, string[] keys, int protocol, ScriptScope? scope = null)
+    {
+        bool readsValues = Has(CommandTraits.ReadsValues) || ReadsValuesWith?.Invoke(arguments) == true;
+        return new Command(arguments, keys, readsValues, protocol, Work: Work, Scope: scope);
+    }
+
+    /// <summary>
+    /// Converts the keys of a command to their stored form, which has the prefix of the database. Returns the error, or
+    /// null. If <paramref name="allowedPrefix"/> does not allow a key, <paramref name="keys"/> has only that key.
+    /// </summary>
+    public string? FindKeys(byte[][] arguments, int database, string allowedPrefix, out string[] keys)
+    {
+        int count = Keys.CountIn(arguments);
+        keys = count > 0 ? new string[count] : [];
+        int secondKeyDatabase = SecondKeyDatabase?.Invoke(arguments) ?? database;
+        for (int i = 0; i < count; i++)
+        {
+            string? key = Databases.ToStored(i == 1 ? secondKeyDatabase : database, arguments[Keys.PositionOf(i)]);
+            if (key is null)
+            {
+                keys = [];
+                return $"ERR the key is longer than {KeyRules.MaxBytes} bytes as it is stored, "
+                    + "with the prefix of its database and with escaped bytes";
+            }
+
+            if (!key.StartsWith(allowedPrefix, StringComparison.Ordinal))
+            {
+                keys = [key];
+                return $"NOPERM this token is only for keys that begin with '{allowedPrefix}', "
+                    + $"and this key is stored as '{key}'";
+            }
+
+            keys[i] = key;
+        }
+
+        return null;
+    }
+}

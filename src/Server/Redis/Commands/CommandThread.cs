@@ -1,0 +1,88 @@
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Server.Redis.Commands;
+
+/// <summary>
+/// The thread of a node that evaluates collections and scripts. It exists only while it is used. Thread-safe.
+/// </summary>
+/// <param name="time">The clock.</param>
+/// <param name="onStuck">Ends the process, with this reason. Nothing else can end a thread that is stuck.</param>
+public sealed class CommandThread(TimeProvider time, Action<string> onStuck) : ICommandThread
+{
+    // The thread is stuck after this many checks without progress, which is 2 s. A pause of the whole process counts
+    // as one check.
+    private const int MaxChecksWithoutProgress = 20;
+
+    // The interpreter and its libraries nest their calls.
+    private const int StackBytes = 16 << 20;
+
+    private static readonly TimeSpan CheckPeriod = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan MaxIdleTime = TimeSpan.FromSeconds(10);
+
+    private readonly Queue<Task> _queue = new(); // guarded by itself
+    private bool _isRunning; // guarded by _queue
+
+    /// <inheritdoc/>
+    public async Task RunAsync(Action evaluate, CommandClock clock)
+    {
+        ArgumentNullException.ThrowIfNull(clock);
+        var evaluation = new Task(evaluate, TaskCreationOptions.RunContinuationsAsynchronously);
+        Enqueue(evaluation);
+        int progress = clock.Progress;
+        int checksWithoutProgress = 0;
+        while (!evaluation.IsCompleted)
+        {
+            await evaluation
+                .WaitAsync(CheckPeriod, time)
+                .ConfigureAwait(
+                    ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
+                );
+            bool hasProgressed = clock.Progress != progress || clock.IsWaitingForDisk;
+            progress = clock.Progress;
+            checksWithoutProgress = hasProgressed ? 0 : checksWithoutProgress + 1;
+            if (checksWithoutProgress == MaxChecksWithoutProgress)
+            {
+                onStuck("A Redis command or script is stuck. This node ends, so that the other master takes over.");
+            }
+        }
+
+        await evaluation;
+    }
+
+    private void Enqueue(Task evaluation)
+    {
+        lock (_queue)
+        {
+            _queue.Enqueue(evaluation);
+            Monitor.Pulse(_queue);
+            if (!_isRunning)
+            {
+                new Thread(Serve, StackBytes) { IsBackground = true, Name = "commands" }.UnsafeStart();
+                _isRunning = true;
+            }
+        }
+    }
+
+    private void Serve()
+    {
+        while (Dequeue() is { } evaluation)
+        {
+            evaluation.RunSynchronously(TaskScheduler.Default);
+        }
+    }
+
+    // Returns null if the thread was idle for too long, and must end.
+    private Task? Dequeue()
+    {
+        lock (_queue)
+        {
+            if (_queue.Count == 0)
+            {
+                Monitor.Wait(_queue, MaxIdleTime);
+            }
+
+            _isRunning = _queue.TryDequeue(out Task? evaluation);
+            return evaluation;
+        }
+    }
+}
