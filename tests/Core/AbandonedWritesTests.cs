@@ -16,6 +16,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
 {
     private const int Commands = 300;
 
+    private static readonly byte[] FullReply = new byte[Command.MaxBytes];
     private static readonly TimeSpan CommandTime = TimeSpan.FromMilliseconds(100);
     private static readonly Transaction Costly = Transaction.OfRun(
         [
@@ -58,11 +59,10 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
 
     byte[] ICommandEvaluator.Evaluate(Command command, KeySpace keys)
     {
-        keys.AddUsedBytes(Command.MaxBytes);
         _time.Advance(CommandTime);
         _evaluated++;
         _onEvaluated?.Invoke(_evaluated);
-        return [];
+        return FullReply;
     }
 
     [Fact]

@@ -104,6 +104,34 @@ public sealed class WriteQueueTests
         Assert.True(Add("again", Long));
     }
 
+    [Fact]
+    public void Slow_writes_come_last_and_share_the_time_fairly()
+    {
+        AddSlow("slow", milliseconds: 195);
+        Add("short", 1);
+        Assert.Equal(["short"], _queue.TakeBatch(takesSlowWrite: false).Select(KeyOf));
+
+        int turnsOfFaster = -1;
+        do
+        {
+            turnsOfFaster++;
+            AddSlow("faster", milliseconds: 10);
+        } while (Keys() == "faster");
+
+        Assert.Equal(19, turnsOfFaster);
+        Add("short", 1);
+        Assert.Equal("short,faster", Keys());
+    }
+
+    private void AddSlow(string key, int milliseconds)
+    {
+        Transaction write = Transaction.Of(new Write(key, [])) with
+        {
+            ClientTime = TimeSpan.FromMilliseconds(milliseconds),
+        };
+        Assert.True(_queue.TryAdd(new WaitingWrite(write, Instruments)));
+    }
+
     private bool Add(string key, int bytes) =>
         _queue.TryAdd(new WaitingWrite(Transaction.Of(new Write(key, new byte[bytes])), Instruments));
 

@@ -180,9 +180,12 @@ internal sealed class LocalCache
             return;
         }
 
-        foreach (KeyVersion newest in result.Run?.Versions ?? [])
+        if (result.Run is { } run)
         {
-            OnChanged(new ChangedKey(newest.Key, newest.Version));
+            foreach (KeyVersion newest in run.Versions.Concat(run.OtherChanges ?? []))
+            {
+                OnChanged(new ChangedKey(newest.Key, newest.Version));
+            }
         }
 
         for (int i = 0; i < transaction.Operations.Length; i++)

@@ -57,11 +57,24 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
     {
         if (roleManager.Primary is null)
         {
-            foreach (Guid id in _links.Keys.ToArray())
-            {
-                Close(id);
-            }
+            CloseAll();
         }
+    }
+
+    /// <summary>
+    /// Passes on the messages of a committed batch. They cannot be refused any more. So if they have no room, all links
+    /// are closed, which tells the subscribers that they have missed messages.
+    /// </summary>
+    public void OnCommitted(Message[] messages)
+    {
+        CloseSilentLinks();
+        var delivery = new Delivery(messages);
+        if (_unconfirmedBytes > 0 && _unconfirmedBytes + delivery.Bytes > MaxBytes)
+        {
+            CloseAll();
+        }
+
+        PassToLinks(delivery);
     }
 
     /// <summary>Sends a request of this process to the primary.</summary>
@@ -189,6 +202,23 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         }
 
         CloseSilentLinks();
+        PassToLinks(delivery);
+        long began = context.Time.GetTimestamp();
+        while (delivery.UnconfirmedLinks > 0 && context.Time.GetElapsedTime(began) < PublishWait)
+        {
+            // Wakes several times within MaxSilence, to close the silent links whose confirmation will never come.
+            await delivery.Confirmed.WaitAsync(MaxSilence / 5, context.Time, context.Stopping);
+            CloseSilentLinks();
+        }
+
+        return Done with
+        {
+            Receivers = [.. delivery.Receivers],
+        };
+    }
+
+    private void PassToLinks(Delivery delivery)
+    {
         if (delivery.Messages.Length > 0 && _links.Count > 0)
         {
             Link[] links = [.. _links.Values];
@@ -205,19 +235,6 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
                 link.Changed.NotifyAll();
             }
         }
-
-        long began = context.Time.GetTimestamp();
-        while (delivery.UnconfirmedLinks > 0 && context.Time.GetElapsedTime(began) < PublishWait)
-        {
-            // Wakes several times within MaxSilence, to close the silent links whose confirmation will never come.
-            await delivery.Confirmed.WaitAsync(MaxSilence / 5, context.Time, context.Stopping);
-            CloseSilentLinks();
-        }
-
-        return Done with
-        {
-            Receivers = [.. delivery.Receivers],
-        };
     }
 
     // request.Number is the number of the last reply with messages that the process has received. So a poll confirms
@@ -298,6 +315,8 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
 
     private bool IsSilent(Link link) =>
         link.ActivePolls == 0 && context.Time.GetElapsedTime(link.PolledAt) > MaxSilence;
+
+    private void CloseAll() => Array.ForEach([.. _links.Keys], Close);
 
     private void Close(Guid id)
     {

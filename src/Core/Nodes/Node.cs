@@ -113,6 +113,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         {
             OnViewEntered = OnViewEntered,
             OnDataChanged = OnDataChanged,
+            OnPublished = messages => _messageHub!.OnCommitted(messages),
         };
         _localLookup = new LocalLookup(_context, _roleManager, copies);
         _keyLister = new NodeKeys(_context, _roleManager, copies);

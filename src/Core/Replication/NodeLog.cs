@@ -61,6 +61,9 @@ internal static partial class NodeLog
     [LoggerMessage(13, LogLevel.Information, "Handing the primary role to {Other}")]
     public static partial void HandingOver(this ILogger log, MasterId other);
 
+    [LoggerMessage(62, LogLevel.Error, "The pages of a Redis collection cannot be cleaned up: {Error}")]
+    public static partial void DueRowFailed(this ILogger log, string error);
+
     [LoggerMessage(14, LogLevel.Warning, "Stopping while still {Role}: no other node took the role over in time")]
     public static partial void StoppedWithRole(this ILogger log, NodeRole role);
 

@@ -65,6 +65,10 @@ internal sealed class FailureReportingStore(
 
     public ValueTask<Entry?> ReadAsync(string key) => ReportIfFails(inner.ReadAsync(key), onReadFailed);
 
+    public Entry? Read(string key) => ReadAndReport(() => inner.Read(key));
+
+    public HeadPage ScanHeads(HeadScan scan) => ReadAndReport(() => inner.ScanHeads(scan));
+
     public bool TryRead(string key, out Entry? entry)
     {
         try
@@ -120,6 +124,19 @@ internal sealed class FailureReportingStore(
 
     /// <summary>Does nothing: the owner of the inner store disposes it.</summary>
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+
+    private T ReadAndReport<T>(Func<T> read)
+    {
+        try
+        {
+            return read();
+        }
+        catch (StoreFailedException exception)
+        {
+            onReadFailed(exception);
+            throw;
+        }
+    }
 
     private static ValueTask<T> ReportIfFails<T>(ValueTask<T> operation, Action<StoreFailedException> failed) =>
         operation.IsCompletedSuccessfully ? operation : AwaitAndReportAsync(operation, failed);

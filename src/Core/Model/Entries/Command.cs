@@ -90,7 +90,7 @@ public sealed record Command(
         }
     }
 
-    /// <summary>Returns the command that does the next step of a due row's work.</summary>
+    /// <summary>Returns the command that does the next step of a due row's work. Its reply is empty, or an error.</summary>
     public static Command OfDueRow(string key)
     {
         byte[] name = [DueRowName];

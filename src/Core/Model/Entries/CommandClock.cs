@@ -19,6 +19,9 @@ public sealed class CommandClock(TimeProvider time)
     /// <summary>True while the evaluation waits for the store.</summary>
     public bool IsWaitingForDisk => _isWaitingForDisk;
 
+    /// <summary>The time of the current command's finished scripts. The scripts of a transaction share a limit.</summary>
+    public TimeSpan ScriptTime { get; set; }
+
     /// <summary>Returns the time of the current command so far.</summary>
     public TimeSpan Read()
     {
@@ -37,6 +40,7 @@ public sealed class CommandClock(TimeProvider time)
         _readAt = time.GetTimestamp();
         _counted = 0;
         _longestGap = 0;
+        ScriptTime = TimeSpan.Zero;
     }
 
     /// <summary>Runs a read of the store without counting its time.</summary>

@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using System.Security.Cryptography;
 
 namespace Diststore.Core.Model.Entries;
 
@@ -79,6 +80,12 @@ public static class InternalKeys
     /// <summary>Returns whether a key is that of an <see cref="IdempotencyRecord"/>.</summary>
     public static bool IsIdempotencyRecord(string key) => HasPrefix(key, RecordPrefix);
 
+    /// <summary>Like <see cref="IsIdempotencyRecord"/>, for a key from a gateway. Also checks the hash.</summary>
+    public static bool IsWellFormedIdempotencyRecord(string? key) =>
+        key?.Length == RecordPrefix.Length + (2 * SHA256.HashSizeInBytes)
+        && IsIdempotencyRecord(key)
+        && key[RecordPrefix.Length..].All(char.IsAsciiHexDigitLower);
+
     /// <summary>Returns whether a key is that of a <see cref="ShortIdempotencyRecord"/>.</summary>
     public static bool IsShortIdempotencyRecord(string key) => HasPrefix(key, ShortRecordPrefix);
 
@@ -112,6 +119,18 @@ public static class InternalKeys
     /// </summary>
     public static bool IsInDigest(string key) =>
         !IsInternal(key) || IsPage(key) || IsDueRow(key) || HasPrefix(key, ScriptPrefix);
+
+    /// <summary>Returns a key as messages name it. A page is named with the id in its root's media type.</summary>
+    public static string NameOf(string key)
+    {
+        if (IsPage(key))
+        {
+            string[] parts = key[PagePrefix.Length..].Split('/', count: 2);
+            return $"(page {parts[^1]} of the collection with tree={parts[0]})";
+        }
+
+        return IsInternal(key) ? $"(internal row {key[1..]})" : key;
+    }
 
     private static bool HasPrefix(ReadOnlySpan<char> key, string prefix) =>
         key.StartsWith(prefix, StringComparison.Ordinal);

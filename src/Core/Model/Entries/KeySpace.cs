@@ -140,7 +140,7 @@ public sealed class KeySpace
             && (page.Next is null || KeyOrder.Instance.Compare(key, page.Next) <= 0);
     }
 
-    /// <summary>Stores a value, which must not change afterwards. Does not read the key.</summary>
+    /// <summary>Stores a value, which must not change afterwards.</summary>
     public void Put(string key, byte[] value, string? contentType = null, DateTimeOffset? expiresAt = null) =>
         Set(new Entry(key, value, contentType, PendingVersion, expiresAt));
 
@@ -286,13 +286,20 @@ public sealed class KeySpace
 
     private void Set(Entry entry)
     {
+        if (!InternalKeys.IsInternal(entry.Key))
+        {
+            // The batch must know the entry that is replaced, because that may be the root of a tree.
+            if (!_stored.ContainsKey(entry.Key))
+            {
+                Load(entry.Key);
+            }
+
+            ChangedKeys?.Add(entry.Key);
+        }
+
         bool wasChanged = _changed.TryGetValue(entry.Key, out Change former);
         _steps[_stepCount - 1].Former.TryAdd(entry.Key, wasChanged ? former : null);
         _changed[entry.Key] = new Change(entry, _commandNumber);
-        if (!InternalKeys.IsInternal(entry.Key))
-        {
-            ChangedKeys?.Add(entry.Key);
-        }
 
         // An entry that is overwritten within the batch never reaches the disk.
         int overwrittenBytes = wasChanged ? former.Entry.SizeBytes : 0;

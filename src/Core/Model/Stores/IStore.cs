@@ -160,7 +160,7 @@ public interface IStore : IAsyncDisposable
     /// </summary>
     ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows);
 
-    /// <summary>Reads the heads of expired entries, the earliest first. Scans no other entries.</summary>
+    /// <summary>Reads the heads of expired entries and due rows, the earliest first. Scans no other entries.</summary>
     ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit);
 
     /// <summary>
@@ -190,6 +190,21 @@ public interface IStore : IAsyncDisposable
     /// <paramref name="through"/> or to the end. The page ends once its size reaches <paramref name="maxBytes"/>.
     /// </summary>
     ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes);
+}
+
+/// <summary>Extensions of <see cref="IStore"/>.</summary>
+internal static class StoreExtensions
+{
+    /// <summary>Scans by a prefix that a client or a gateway has chosen. An internal prefix finds nothing.</summary>
+    public static ValueTask<HeadPage> ScanUserHeadsAsync(this IStore store, HeadScan scan)
+    {
+        if (InternalKeys.IsInternal(scan.Prefix))
+        {
+            return ValueTask.FromResult(new HeadPage(Heads: [], Next: null, store.State.Applied));
+        }
+
+        return store.ScanHeadsAsync(scan);
+    }
 }
 
 /// <summary>The store's disk has failed. The outcome of the current write is unknown.</summary>

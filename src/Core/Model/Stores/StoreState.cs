@@ -21,7 +21,9 @@ namespace Diststore.Core.Model.Stores;
 /// <param name="Candidate">The learner that this primary asked the registry to add to the in-sync set.</param>
 /// <param name="Entries">The number of applied entries, without tombstones and internal rows.</param>
 /// <param name="LocalEntries">The number of local-only entries.</param>
-/// <param name="LiveBytes">The size of the applied entries in bytes: their keys in UTF-8, and their values.</param>
+/// <param name="LiveBytes">
+/// The size of these entries and of the pages of collections, in bytes: their keys in UTF-8, and their values.
+/// </param>
 /// <param name="LocalBytes">
 /// The size of the local-only entries in bytes, counted like <paramref name="LiveBytes"/>.
 /// </param>
@@ -40,8 +42,8 @@ namespace Diststore.Core.Model.Stores;
 /// The <see cref="Views.ClusterIdentity"/>; empty before the store belongs to a cluster.
 /// </param>
 /// <param name="Digest">
-/// The sum modulo 2^64 of the <c>EntryHash</c> of each entry that <paramref name="Entries"/> counts. Each write updates
-/// this sum. If a row is lost or corrupted, a sum that is computed anew from the rows differs from this stored sum.
+/// The sum modulo 2^64 of the <c>EntryHash</c> of each entry that <see cref="InternalKeys.IsInDigest"/> selects. Each
+/// write updates this sum. If a row is lost or corrupted, a sum that is computed anew from the rows differs from it.
 /// </param>
 public sealed record StoreState(
     long HighestEpoch,

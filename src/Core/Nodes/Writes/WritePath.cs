@@ -117,6 +117,11 @@ internal sealed class WritePath(
                 // Every primary refuses an idempotency token without a Position as outdated. So an attempt with such a
                 // token was certainly not done, even though its reply is missing.
                 earlierUnknownReply = transaction.IdempotencyToken.Position is null ? null : reply;
+                if (earlierUnknownReply is not null && transaction.HasScript)
+                {
+                    transaction = transaction.AfterUnknownOutcome();
+                }
+
                 return PrimaryAttempt<WriteReply>.Failed(reply.View);
             }
 

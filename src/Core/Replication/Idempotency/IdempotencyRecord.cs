@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime.InteropServices;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Replication.Primary;
@@ -16,7 +17,7 @@ internal static class IdempotencyRecord
     private const byte ShortLivedFormat = 2;
     private const byte RunFormat = 3;
     private const int MaxRepliesBytes = 4 << 10; // for the replies of one run
-    private const ushort OmittedReply = ushort.MaxValue; // stored in place of the length of a reply
+    private const int OmittedReply = -1; // stored in place of the length of a reply
     private const int FingerprintBytes = 32;
     private const int PositionBytes = 16;
 
@@ -116,29 +117,29 @@ internal static class IdempotencyRecord
     }
 
     /// <summary>
-    /// Encodes the record of runs of commands: the number of replies, then the length and content of each reply. The
-    /// replies of a run are omitted if they exceed 4 KiB together. The record needs no fingerprint: the idempotency key
-    /// is random, so no other request has the same one.
+    /// Encodes the record of runs of commands: the number of replies, then the length and content of each reply. A
+    /// reply with removed elements is always kept. The other replies of a run are omitted if they exceed 4 KiB together.
+    /// The record needs no fingerprint: the idempotency key is random, so no other request has the same one.
     /// </summary>
     /// <param name="replies">The replies to the first commands.</param>
     /// <param name="runLengths">See <see cref="Transaction.RunLengths"/>.</param>
-    /// <param name="keepsReplies">False to omit all replies.</param>
-    public static byte[] OfRuns(byte[]?[] replies, int[]? runLengths, bool keepsReplies)
+    /// <param name="savesRoom">True to keep only the replies with removed elements.</param>
+    public static byte[] OfRuns(List<RunReply> replies, int[]? runLengths, bool savesRoom)
     {
         using var bytes = new MemoryStream();
         using var record = new BinaryWriter(bytes);
         record.Write(RunFormat);
-        record.Write(replies.Length);
-        if (!keepsReplies)
+        record.Write(replies.Count);
+        if (savesRoom && !replies.Exists(static reply => reply.HasRemovedElements))
         {
             return bytes.ToArray();
         }
 
         int start = 0;
-        foreach (int runLength in runLengths ?? [replies.Length])
+        foreach (int runLength in runLengths ?? [replies.Count])
         {
-            int end = Math.Min(start + runLength, replies.Length);
-            WriteReplies(record, replies.AsSpan(start..end));
+            int end = Math.Min(start + runLength, replies.Count);
+            WriteReplies(record, CollectionsMarshal.AsSpan(replies)[start..end], savesRoom ? 0 : MaxRepliesBytes);
             start = end;
         }
 
@@ -160,8 +161,8 @@ internal static class IdempotencyRecord
         ReadOnlySpan<byte> rest = record.AsSpan(1 + sizeof(int));
         for (int i = 0; !rest.IsEmpty; i++)
         {
-            int length = BinaryPrimitives.ReadUInt16LittleEndian(rest);
-            rest = rest[sizeof(ushort)..];
+            int length = BinaryPrimitives.ReadInt32LittleEndian(rest);
+            rest = rest[sizeof(int)..];
             if (length != OmittedReply)
             {
                 replies[i] = rest[..length].ToArray();
@@ -172,24 +173,24 @@ internal static class IdempotencyRecord
         return replies;
     }
 
-    private static void WriteReplies(BinaryWriter record, ReadOnlySpan<byte[]?> repliesOfRun)
+    private static void WriteReplies(BinaryWriter record, ReadOnlySpan<RunReply> repliesOfRun, int maxBytes)
     {
         long bytes = 0;
-        foreach (byte[]? reply in repliesOfRun)
+        foreach (RunReply reply in repliesOfRun)
         {
-            bytes += sizeof(ushort) + reply!.Length;
+            bytes += reply.HasRemovedElements ? 0 : reply.Bytes.Length;
         }
 
-        foreach (byte[]? reply in repliesOfRun)
+        foreach (RunReply reply in repliesOfRun)
         {
-            if (bytes > MaxRepliesBytes)
+            if (bytes <= maxBytes || reply.HasRemovedElements)
             {
-                record.Write(OmittedReply);
+                record.Write(reply.Bytes.Length);
+                record.Write(reply.Bytes);
             }
             else
             {
-                record.Write((ushort)reply!.Length);
-                record.Write(reply);
+                record.Write(OmittedReply);
             }
         }
     }
@@ -233,3 +234,8 @@ internal static class IdempotencyRecord
         return position;
     }
 }
+
+/// <summary>The reply to a command of a run.</summary>
+/// <param name="Bytes">The reply.</param>
+/// <param name="HasRemovedElements">See <see cref="KeySpace.HasRemovedElements"/>.</param>
+internal readonly record struct RunReply(byte[] Bytes, bool HasRemovedElements);

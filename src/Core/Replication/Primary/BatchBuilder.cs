@@ -8,7 +8,10 @@ using Diststore.Core.Replication.Idempotency;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>Builds a batch: evaluates requests in order and assigns versions to their entries. Does no I/O.</summary>
-/// <remarks>A request sees the entries of earlier requests. It writes all of its own entries or none.</remarks>
+/// <remarks>
+/// A request sees the entries of earlier requests. It writes all of its own entries or none. Runs of Redis
+/// commands need a <see cref="RunEvaluator"/>, and come last.
+/// </remarks>
 /// <param name="states">The current state of each key. The builder updates it with each new entry.</param>
 /// <param name="logEnd">The last position of the log before this batch.</param>
 /// <param name="epoch">The epoch of the new entries.</param>
@@ -16,37 +19,41 @@ namespace Diststore.Core.Replication.Primary;
 /// <param name="usage">
 /// Says which limits of the store are reached, and how far idempotency records have expired.
 /// </param>
-/// <param name="evaluator">Evaluates Redis commands. If null, runs of commands are refused.</param>
 internal sealed class BatchBuilder(
     Dictionary<string, KeyState> states,
     LogPosition logEnd,
     long epoch,
     DateTimeOffset now,
-    StoreUsage usage,
-    ICommandEvaluator? evaluator = null
+    StoreUsage usage
 )
 {
     private const string NumberContentType = "text/plain";
 
     private readonly ImmutableArray<Entry>.Builder _entries = ImmutableArray.CreateBuilder<Entry>();
 
-    // The total size of what the commands of this batch have used so far: loaded values, new entries and replies.
-    private long _commandBytes;
-
-    /// <summary>
-    /// True if the Redis commands of this batch have used <see cref="Command.MaxBytes"/>, so that no further request
-    /// may be added. <see cref="BatchPlanner"/> cannot foresee this, because it does not know the size of their
-    /// results.
-    /// </summary>
-    public bool HasReachedCommandLimit => _commandBytes >= Command.MaxBytes;
+    // For each tree: the number of roots that this batch adds, less those that it replaces. RENAME does both.
+    private readonly Dictionary<string, int> _rootChanges = new(StringComparer.Ordinal);
 
     /// <summary>The id of the history to which the batch belongs.</summary>
     public Guid History { get; init; }
 
-    private LogPosition LastPosition => _entries.Count > 0 ? _entries[^1].Version : logEnd;
+    /// <summary>The position of the batch's last entry so far, or the end of the log.</summary>
+    public LogPosition LastPosition => _entries.Count > 0 ? _entries[^1].Version : logEnd;
 
     /// <summary>Returns the batch, or <see langword="null"/> if no request wrote anything.</summary>
-    public Batch? ToBatch() => _entries.Count == 0 ? null : new Batch(logEnd, _entries.DrainToImmutable(), now);
+    public Batch? ToBatch()
+    {
+        // A tree without a root can have any number of pages, so ExpirySweep deletes them in steps.
+        foreach ((string treeId, int change) in _rootChanges)
+        {
+            if (change < 0)
+            {
+                AddEntry(InternalKeys.DueRow(treeId), value: [], expiresAt: now);
+            }
+        }
+
+        return _entries.Count == 0 ? null : new Batch(logEnd, _entries.DrainToImmutable(), now);
+    }
 
     /// <summary>Evaluates a request and adds its entries to the batch.</summary>
     public WriteEvaluation Evaluate(WaitingWrite waiting)
@@ -57,17 +64,21 @@ internal sealed class BatchBuilder(
             return Expire(request.Operations[0].Key, expiredVersion);
         }
 
-        if (request.IdempotencyToken is { } token)
+        if (request.Commands is not null)
         {
-            if (FindRecord(waiting, token) is { } record)
-            {
-                return Replay(request, token, record);
-            }
+            // Transaction.OfRun gives each run the ImpossibleCondition, so that a node without an evaluator refuses the
+            // run. Report that condition, which has the index 0, as failed.
+            return new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: [0]);
+        }
 
-            if (MayHaveLostRecord(token))
-            {
-                return new WriteEvaluation(WriteOutcome.Outdated);
-            }
+        if (FindRecord(waiting) is { } record)
+        {
+            return IdempotencyRecord.Replay(record, request.IdempotencyToken!.Fingerprint);
+        }
+
+        if (MayHaveLostRecord(request))
+        {
+            return new WriteEvaluation(WriteOutcome.Outdated);
         }
 
         // Write tombstones for expired keys now. A later primary with a slower clock would otherwise see them as live.
@@ -79,29 +90,35 @@ internal sealed class BatchBuilder(
             }
         }
 
-        if (request.Commands is null)
-        {
-            return WriteOrRefuse(request, waiting.RecordKey);
-        }
-
-        if (evaluator is null)
-        {
-            // Transaction.OfRun gives each run the ImpossibleCondition, so that a node without an evaluator refuses the
-            // run. Report that condition, which has the index 0, as failed.
-            return new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: [0]);
-        }
-
-        if (RefusalIfRecordsAreFull(request) is { } refusal)
-        {
-            return refusal;
-        }
-
-        return RunCommands(request, waiting.RecordKey);
+        return WriteOrRefuse(request, waiting.RecordKey);
     }
 
-    // Returns the idempotency record of an earlier attempt; null if there is no record or the record has expired.
-    private byte[]? FindRecord(WaitingWrite waiting, IdempotencyToken token)
+    /// <summary>Notes a tree that this batch has created. It is dropped unless an entry of the batch is its root.</summary>
+    public void AddTree(string treeId) => CountRoot(treeId, change: -1);
+
+    /// <summary>Adds an entry to the batch, and returns the entry's version.</summary>
+    public LogPosition AddEntry(string key, byte[]? value, string? contentType = null, DateTimeOffset? expiresAt = null)
     {
+        var version = new LogPosition(epoch, logEnd.Sequence + _entries.Count + 1);
+        var entry = new Entry(key, value, contentType, version, expiresAt);
+        _entries.Add(entry);
+        CountRoot(PagedValues.TreeOf(states.GetValueOrDefault(key).Live?.ContentType), change: -1);
+        CountRoot(PagedValues.TreeOf(contentType), change: 1);
+        states[key] = KeyState.Of(entry);
+        return entry.Version;
+    }
+
+    /// <summary>Returns the version of a key that was read or written; zero if it has no row.</summary>
+    public LogPosition VersionOf(string key) => states[key].Head?.Version ?? LogPosition.Zero;
+
+    /// <summary>Returns the idempotency record of an earlier attempt; null if there is none, or it has expired.</summary>
+    public byte[]? FindRecord(WaitingWrite waiting)
+    {
+        if (waiting.Transaction.IdempotencyToken is not { } token)
+        {
+            return null;
+        }
+
         KeyState record = states[waiting.RecordKey!];
         if (record.Live is not { } head || head.Version.Sequence <= usage.Of(token).ExpiredThrough)
         {
@@ -111,33 +128,38 @@ internal sealed class BatchBuilder(
         return record.Value;
     }
 
-    // Returns the stored outcome of an earlier attempt.
-    private WriteEvaluation Replay(Transaction request, IdempotencyToken token, byte[] record)
+    /// <summary>
+    /// Returns whether an earlier attempt may have left an idempotency record that has expired since. The request must
+    /// then be refused, because it might be done twice.
+    /// </summary>
+    public bool MayHaveLostRecord(Transaction request)
     {
-        if (request.Commands is null)
+        if (request.IdempotencyToken is not { } token)
         {
-            return IdempotencyRecord.Replay(record, token.Fingerprint);
+            return false;
         }
 
-        if (IdempotencyRecord.RepliesOf(record) is not { } replies)
-        {
-            return new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
-        }
-
-        // A request that only settles an earlier one has fewer commands than the record has replies.
-        int count = Math.Min(replies.Length, request.Commands.Length);
-        WriteEvaluation evaluation = OutcomeOfRun(request.Commands, replies[..count], wrote: false);
-        return evaluation with { IsReplay = true };
+        // The position is from before the first attempt, so a record of this request would have a higher sequence. Such
+        // a record may have expired in three cases: the position is missing, the position is of another history, or
+        // records with a higher sequence have expired.
+        return token.Position is not { } position
+            || position.History != History
+            || position.Sequence < usage.Of(token).ExpiredThrough;
     }
 
-    // True if an earlier attempt may have left an idempotency record that has expired since. The request is then
-    // refused, because it might be done twice. token.Position is a committed position from before the first attempt, so
-    // a record of this request would have a higher sequence. Such a record may have expired in three cases: the
-    // position is missing, the position is of another history, or records with a higher sequence have expired.
-    private bool MayHaveLostRecord(IdempotencyToken token) =>
-        token.Position is not { } position
-        || position.History != History
-        || position.Sequence < usage.Of(token).ExpiredThrough;
+    /// <summary>Returns the refusal of a request whose idempotency record would have no room, or null.</summary>
+    public WriteEvaluation? RefusalIfRecordsAreFull(Transaction request) =>
+        request.IdempotencyToken is { } token && usage.Of(token).IsFull
+            ? new WriteEvaluation(WriteOutcome.Busy, Detail: RefusalText.IdempotencyFull)
+            : null;
+
+    private void CountRoot(string? treeId, int change)
+    {
+        if (treeId is not null)
+        {
+            _rootChanges[treeId] = _rootChanges.GetValueOrDefault(treeId) + change;
+        }
+    }
 
     private WriteEvaluation WriteOrRefuse(Transaction request, string? recordKey)
     {
@@ -160,65 +182,6 @@ internal sealed class BatchBuilder(
 
         AddEntry(recordKey!, IdempotencyRecord.Of(evaluation, token.Fingerprint, token.IsShortLived));
         return evaluation with { Wrote = true };
-    }
-
-    // Evaluates the first command, and further ones until the batch is full. A key gets only one entry, even if several
-    // commands change it.
-    private WriteEvaluation RunCommands(Transaction request, string? recordKey)
-    {
-        var keySpace = new KeySpace(states, now, request.MaxBytes, usage.IsRedisQuotaReached);
-        var replies = new List<byte[]?>(request.Commands!.Length);
-        foreach (Command command in request.IsWithdrawn ? [] : request.Commands)
-        {
-            bool isFirst = replies.Count == 0;
-            bool isBatchFull = _commandBytes + keySpace.UsedBytes >= Command.MaxBytes;
-            if (!isFirst && (isBatchFull || !keySpace.HasValuesFor(command)))
-            {
-                break;
-            }
-
-            keySpace.BeginCommand();
-            byte[] reply = evaluator!.Evaluate(command, keySpace);
-            replies.Add(reply);
-            _commandBytes += reply.Length;
-        }
-
-        _commandBytes += keySpace.UsedBytes;
-        foreach ((string key, KeyState state) in keySpace.Changes)
-        {
-            AddEntry(key, state.Value, state.Head!.ContentType, state.Head.ExpiresAt);
-        }
-
-        // A repeated run needs an idempotency record even if it changes no key. Otherwise the delayed first attempt of
-        // the run could still be executed. The record is a log entry too, so such a run counts as having written.
-        bool needsRecord = keySpace.Changes.Count > 0 || request.IsRepeat;
-        WriteEvaluation evaluation = OutcomeOfRun(request.Commands, [.. replies], wrote: needsRecord);
-        if (needsRecord && recordKey is not null)
-        {
-            // Once the short-lived records fill half of their limit, new records omit the replies to save room. Such a
-            // record still prevents a second execution.
-            bool keepsReplies = !usage.ShortIdempotency.IsHalfFull;
-            AddEntry(recordKey, IdempotencyRecord.OfRuns(evaluation.Run!.Replies, request.RunLengths, keepsReplies));
-        }
-
-        return evaluation;
-    }
-
-    private WriteEvaluation OutcomeOfRun(Command[] commands, byte[]?[] replies, bool wrote)
-    {
-        ReadOnlySpan<Command> answered = commands.AsSpan(0, replies.Length);
-        var versions = new KeyVersion[Command.CountKeys(answered)];
-        int next = 0;
-        foreach (Command command in answered)
-        {
-            foreach (string key in command.AllKeys)
-            {
-                versions[next] = new KeyVersion(key, states[key].Head?.Version ?? LogPosition.Zero);
-                next++;
-            }
-        }
-
-        return new WriteEvaluation(WriteOutcome.Done, LastPosition, wrote, Run: new RunResult(replies, versions));
     }
 
     // Replaces an expired entry by a tombstone, unless the key was written again since that version was found expired.
@@ -247,11 +210,10 @@ internal sealed class BatchBuilder(
             Write operation = request.Operations[i];
             if (FindWhyImpossible(operation) is { } problem)
             {
-                // Only two kinds of operation can be impossible: an addition, and a touch of a key that does not exist.
                 if (request.IsSingleKey)
                 {
                     WriteOutcome outcome =
-                        operation.Kind == WriteKind.Add ? WriteOutcome.Conflict : WriteOutcome.NotFound;
+                        operation.Kind == WriteKind.Touch ? WriteOutcome.NotFound : WriteOutcome.Conflict;
                     return new WriteEvaluation(outcome, Detail: problem);
                 }
 
@@ -285,11 +247,6 @@ internal sealed class BatchBuilder(
         bool storesValue = isPut || operation.Kind == WriteKind.Add;
         return storesValue && !InternalKeys.IsInternal(operation.Key);
     }
-
-    private WriteEvaluation? RefusalIfRecordsAreFull(Transaction request) =>
-        request.IdempotencyToken is { } token && usage.Of(token).IsFull
-            ? new WriteEvaluation(WriteOutcome.Busy, Detail: RefusalText.IdempotencyFull)
-            : null;
 
     // Returns null if all conditions hold. Otherwise returns the indexes of the failed conditions in
     // request.Conditions. Write.Condition, the condition of a single operation, has no index. If only such conditions
@@ -337,6 +294,8 @@ internal sealed class BatchBuilder(
         {
             WriteKind.Touch when states[operation.Key].Live is null => "there is no such key",
             WriteKind.Add => IntegerValue.AddOrGetError(states[operation.Key], operation.Increment, out _),
+            WriteKind.PutOrDelete when PagedValues.TreeOf(operation.ContentType) is not null =>
+                "only Redis commands can write this media type",
             _ => null,
         };
 
@@ -394,21 +353,6 @@ internal sealed class BatchBuilder(
     }
 
     private LogPosition AddTombstone(string key) => AddEntry(key, value: null);
-
-    // Adds an entry to the batch, and returns the entry's version.
-    private LogPosition AddEntry(
-        string key,
-        byte[]? value,
-        string? contentType = null,
-        DateTimeOffset? expiresAt = null
-    )
-    {
-        var version = new LogPosition(epoch, logEnd.Sequence + _entries.Count + 1);
-        var entry = new Entry(key, value, contentType, version, expiresAt);
-        _entries.Add(entry);
-        states[key] = KeyState.Of(entry);
-        return entry.Version;
-    }
 }
 
 /// <summary>Says which limits of the store are reached, and how far idempotency records have expired.</summary>

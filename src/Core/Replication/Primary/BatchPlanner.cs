@@ -66,6 +66,28 @@ internal static class BatchPlanner
         return (states, fitting);
     }
 
+    /// <summary>Returns whether the commands of a run can take long, or need values that were not read ahead.</summary>
+    public static bool IsLong(Transaction run, Dictionary<string, KeyState> states)
+    {
+        foreach (Command command in run.Commands!)
+        {
+            if (command.Work != CommandWork.Short || command.Parts is not null)
+            {
+                return true;
+            }
+
+            foreach (string key in command.ValueKeys)
+            {
+                if (states[key] is { Live: not null, Value: null })
+                {
+                    return true;
+                }
+            }
+        }
+
+        return false;
+    }
+
     /// <summary>Returns how many requests, from the first one on, fit into one batch.</summary>
     public static int CountFitting(
         IReadOnlyList<WaitingWrite> writes,
@@ -218,8 +240,7 @@ internal static class BatchPlanner
     }
 
     // Returns the keys whose values the commands of a run need. Stops at the first command whose values would bring the
-    // total above the size limit. That limit is at least run.MaxBytes, so that one value of the largest allowed size
-    // always fits.
+    // total above the size limit. The other values are read on demand.
     private static IEnumerable<string> KeysOfCommandValues(Transaction run, Dictionary<string, KeyState> states)
     {
         HashSet<string>? seen = null;
@@ -237,7 +258,7 @@ internal static class BatchPlanner
                 }
             }
 
-            if (bytes > Math.Max(Command.MaxBytes, run.MaxBytes))
+            if (bytes > Command.MaxBytes)
             {
                 yield break;
             }

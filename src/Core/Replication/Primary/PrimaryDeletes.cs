@@ -66,7 +66,7 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
             ListQuery.MaxBytes,
             context.Time.GetUtcNow()
         );
-        HeadPage page = await context.Store.ScanHeadsAsync(scan);
+        HeadPage page = await context.Store.ScanUserHeadsAsync(scan);
 
         // Without a delete, nothing else would show that this node is still the primary.
         if (!page.Heads.Any() && !await primary.Verifier.VerifyAsync())

@@ -165,7 +165,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         // has expired in the snapshot may have got a later expiry time since.
         DateTimeOffset? now = query.Snapshot is null ? context.Time.GetUtcNow() : null;
         var scan = new HeadScan(query.Prefix, after, limit, maxBytes, now) { Snapshot = query.Snapshot };
-        return context.Store.ScanHeadsAsync(scan);
+        return context.Store.ScanUserHeadsAsync(scan);
     }
 
     private ValueTask<HeadPage> ScanPageAsync(ListQuery query) =>

@@ -33,7 +33,7 @@ internal sealed class PrimaryRole
         _onApplied = onApplied;
         View = view;
         Log = new LogTail(context.Store.State);
-        Writes = new WriteLoop(context, this, roleManager.Lease, OnApplied);
+        Writes = new WriteLoop(context, this, roleManager.Lease, OnApplied, roleManager.OnPublished);
         OtherMaster = new ReplicaProgress(context, roleManager, this);
         Verifier = new PrimaryVerifier(context, roleManager, this);
         Expiry = new ExpirySweep(context, this);

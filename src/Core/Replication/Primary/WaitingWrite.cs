@@ -29,6 +29,9 @@ internal sealed class WaitingWrite(
     /// </summary>
     public LogPosition? ExpiredVersion => expiredVersion;
 
+    /// <summary>True if the write will probably take long to evaluate.</summary>
+    public bool IsSlow => transaction.ClientTime > TimeSpan.Zero;
+
     public Task<WriteReply> Reply => _reply.Task;
 
     /// <summary>The trace that the write belongs to; <see langword="null"/> if the write is not traced.</summary>
@@ -40,7 +43,7 @@ internal sealed class WaitingWrite(
     /// <summary>Cancelled when the deadline of the write has passed, or its client has gone.</summary>
     public CancellationToken Cancellation { get; init; }
 
-    /// <summary>The outcome, which is sent once the batch is committed. Set once.</summary>
+    /// <summary>The outcome, which is sent once the batch is committed.</summary>
     public WriteEvaluation? Evaluation { get; set; }
 
     /// <summary>The size of the write, which counts against the limits of <see cref="WriteQueue"/>.</summary>

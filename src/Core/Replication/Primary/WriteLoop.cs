@@ -5,6 +5,7 @@ using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Replication.Primary;
 
@@ -17,7 +18,14 @@ namespace Diststore.Core.Replication.Primary;
 /// <param name="primary">The primary role, which says whether the loop may order and acknowledge writes.</param>
 /// <param name="lease">The node's lease.</param>
 /// <param name="onApplied">Called with each applied batch, before the batch's writes are acknowledged.</param>
-internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLease lease, Action<Batch> onApplied)
+/// <param name="onPublished">Called with the messages that the commands of an applied batch have published.</param>
+internal sealed class WriteLoop(
+    NodeContext context,
+    PrimaryRole primary,
+    ReadLease lease,
+    Action<Batch> onApplied,
+    Action<Message[]> onPublished
+)
 {
     // The maximum number of idempotency records in the store, including those that have expired and are not purged yet.
     // Short-lived records do not count: they have a limit of their own, NodeSettings.ShortIdempotencyMaxBytes.
@@ -33,6 +41,10 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLe
     private InFlightBatch? _inFlight;
     private Task _readingAhead = Task.CompletedTask;
     private TimeSpan _evaluationTime; // time spent on evaluating writes since the loop last waited
+
+    // After a slow write has delayed other writes, slow writes pause for as long. So they get at most half of the time.
+    private long _slowPauseBeganAt;
+    private TimeSpan _slowPause;
 
     /// <summary>The reasons why the loop refuses or delays writes: limits of the store, or a stalled batch.</summary>
     public PrimaryProblems Problems
@@ -173,10 +185,16 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLe
         primary.SetReady();
         while (!primary.HasEnded)
         {
+            TimeSpan slowPauseLeft = _slowPause - context.Time.GetElapsedTime(_slowPauseBeganAt);
+            bool takesSlowWrite = _slowPause == TimeSpan.Zero || slowPauseLeft < EvaluationPause;
             if (!primary.MayOrderWrites || _queue.IsEmpty)
             {
                 _evaluationTime = TimeSpan.Zero;
                 await _changed.WaitAsync();
+            }
+            else if (!takesSlowWrite && !_queue.HasQuickWrites)
+            {
+                await _changed.WaitAsync(slowPauseLeft, context.Time, context.Stopping);
             }
             else if (_evaluationTime > MaxEvaluationTime)
             {
@@ -185,7 +203,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLe
             }
             else
             {
-                List<WaitingWrite> writes = TakeBatchAndRefuseAbandoned();
+                List<WaitingWrite> writes = TakeBatchAndRefuseAbandoned(takesSlowWrite);
                 if (writes.Count > 0)
                 {
                     await WriteBatchAsync(writes);
@@ -207,9 +225,9 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLe
 
     // Takes the writes of the next batch from the queue. Refuses and omits those whose sender no longer waits for the
     // reply. Otherwise the writes of clients that have left could occupy the primary for minutes.
-    private List<WaitingWrite> TakeBatchAndRefuseAbandoned()
+    private List<WaitingWrite> TakeBatchAndRefuseAbandoned(bool takesSlowWrite)
     {
-        List<WaitingWrite> writes = _queue.TakeBatch();
+        List<WaitingWrite> writes = _queue.TakeBatch(takesSlowWrite);
         long now = context.Time.GetTimestamp();
         foreach (WaitingWrite write in writes)
         {
@@ -228,56 +246,34 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLe
 
     private async Task WriteBatchAsync(List<WaitingWrite> writes)
     {
-        Dictionary<string, KeyState> states;
-        int fittingCount;
+        EvaluatedBatch? evaluated;
         try
         {
-            (states, fittingCount) = await BatchPlanner.ReadAsync(context.Store, writes, context.Time.GetUtcNow());
+            evaluated = await EvaluateAsync(writes);
         }
         catch (StoreFailedException)
         {
-            Refuse(writes, WriteOutcome.NotPrimary, "the primary's store has failed");
+            RefuseUnordered(writes, WriteOutcome.NotPrimary, "the primary's store has failed");
             throw;
         }
 
-        // The role or the view may have changed while BatchPlanner waited for the disk, so CanAcknowledgeWrites is
-        // checked only now. The result stays valid until the batch is appended to the store, because nothing is awaited
-        // in between.
-        if (!primary.CanAcknowledgeWrites)
+        // The role may have ended during the evaluation, and the store may have changed under the commands. The result
+        // of this check stays valid until the batch is appended to the store, because nothing is awaited in between.
+        if (evaluated is null || !IsCurrent(evaluated))
         {
-            // If this node may still order writes, then too few masters are in sync, and no other node would accept the
+            // If this node may still order writes, but too few masters are in sync, no other node would accept the
             // writes either. Otherwise NotPrimary makes the sender look for the current primary.
-            WriteOutcome outcome = primary.MayOrderWrites ? WriteOutcome.Unavailable : WriteOutcome.NotPrimary;
-            Refuse(writes, outcome, primary.ReasonNotToAcknowledge);
+            bool hasTooFewInSync = primary.MayOrderWrites && !primary.CanAcknowledgeWrites;
+            WriteOutcome outcome = hasTooFewInSync ? WriteOutcome.Unavailable : WriteOutcome.NotPrimary;
+            RefuseUnordered(writes, outcome, primary.ReasonNotToAcknowledge);
             return;
         }
 
-        var builder = new BatchBuilder(
-            states,
-            primary.Log.Last,
-            primary.View.Epoch,
-            context.Time.GetUtcNow(),
-            Usage,
-            context.Settings.Commands
-        )
-        {
-            History = primary.View.History,
-        };
-        long evaluationBeganAt = context.Time.GetTimestamp();
-        int evaluatedCount = 0;
-        while (evaluatedCount < fittingCount && !builder.HasReachedCommandLimit)
-        {
-            writes[evaluatedCount].Evaluation = builder.Evaluate(writes[evaluatedCount]);
-            evaluatedCount++;
-        }
-
-        _evaluationTime += context.Time.GetElapsedTime(evaluationBeganAt);
-
-        // The writes that did not fit return to the queue. This is safe only because CanAcknowledgeWrites has just
-        // shown that the role has not ended: after the end of the role, nothing would answer a queued write.
-        _queue.PutBack(writes[evaluatedCount..]);
-        writes = writes[..evaluatedCount];
-        Batch? batch = builder.ToBatch();
+        // The writes that did not fit return to the queue. This is safe only because IsCurrent has just shown that
+        // the role has not ended: after the end of the role, nothing would answer a queued write.
+        _queue.PutBack(writes.Where(static write => write.Evaluation is null));
+        writes.RemoveAll(static write => write.Evaluation is null);
+        Batch? batch = evaluated.Batch;
         if (batch is null)
         {
             // The writes changed nothing, so there is no batch. By accepting a batch, the other master confirms that
@@ -297,7 +293,89 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLe
         }
 
         _inFlight = null;
+        if (evaluated.Messages.Length > 0)
+        {
+            onPublished(evaluated.Messages);
+        }
+
         AnswerIfAcknowledgeable(writes);
+    }
+
+    // Evaluates the writes that fit into one batch. Returns null if this node may not order the batch.
+    private async ValueTask<EvaluatedBatch?> EvaluateAsync(List<WaitingWrite> writes)
+    {
+        (Dictionary<string, KeyState> states, int fittingCount) = await BatchPlanner.ReadAsync(
+            context.Store,
+            writes,
+            context.Time.GetUtcNow()
+        );
+
+        // The role or the view may have changed while BatchPlanner waited for the disk.
+        if (!primary.CanAcknowledgeWrites)
+        {
+            return null;
+        }
+
+        long beganAt = context.Time.GetTimestamp();
+        MasterView view = primary.View;
+        LogPosition logEnd = primary.Log.Last;
+        DateTimeOffset now = context.Time.GetUtcNow();
+        StoreUsage usage = Usage;
+        var builder = new BatchBuilder(states, logEnd, view.Epoch, now, usage) { History = view.History };
+
+        // All writes of a batch are concurrent, so the runs may come last.
+        List<WaitingWrite> runs = [];
+        foreach (WaitingWrite write in writes.Take(fittingCount))
+        {
+            if (write.Transaction.Commands is not null && context.Settings.Commands is not null)
+            {
+                runs.Add(write);
+            }
+            else
+            {
+                write.Evaluation = builder.Evaluate(write);
+            }
+        }
+
+        if (runs.Count == 0)
+        {
+            _evaluationTime += context.Time.GetElapsedTime(beganAt);
+            return new EvaluatedBatch(view, logEnd, builder.ToBatch(), Messages: []);
+        }
+
+        // Another thread must not use the node's source of chance.
+        bool isLong = runs.Exists(run => BatchPlanner.IsLong(run.Transaction, states));
+        var keys = new KeySpace(states, now, context.Time, isLong ? new Random(context.Random.Next()) : context.Random)
+        {
+            Store = context.Store,
+            FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
+            IsRedisQuotaReached = usage.IsRedisQuotaReached,
+        };
+        var evaluator = new RunEvaluator(builder, keys, context.Settings.Commands!, usage, isLong ? context.Time : null);
+        if (isLong && context.Settings.CommandThread is { } thread)
+        {
+            await thread.RunAsync(() => evaluator.Evaluate(runs), keys.Clock);
+            PauseSlowWritesIfOthersWaited(writes, beganAt);
+        }
+        else
+        {
+            evaluator.Evaluate(runs);
+            _evaluationTime += context.Time.GetElapsedTime(beganAt);
+        }
+
+        return new EvaluatedBatch(view, logEnd, builder.ToBatch(), [.. keys.Messages]);
+    }
+
+    private bool IsCurrent(EvaluatedBatch evaluated) =>
+        primary.CanAcknowledgeWrites && primary.View == evaluated.View && primary.Log.Last == evaluated.LogEnd;
+
+    private void PauseSlowWritesIfOthersWaited(List<WaitingWrite> writes, long beganAt)
+    {
+        if (writes[^1].IsSlow && (writes.Count > 1 || _queue.HasQuickWrites))
+        {
+            _slowPauseBeganAt = context.Time.GetTimestamp();
+            _slowPause = context.Time.GetElapsedTime(beganAt, _slowPauseBeganAt);
+        }
     }
 
     private async Task PersistAsync(Batch batch)
@@ -391,6 +469,16 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLe
 
     private void Refuse(List<WaitingWrite> writes, WriteOutcome outcome, string? reason) =>
         writes.ForEach(write => write.Refuse(outcome, primary.NewestView, reason));
+
+    // Refuses writes that may have been evaluated, but whose batch never reaches the log.
+    private void RefuseUnordered(List<WaitingWrite> writes, WriteOutcome outcome, string? reason)
+    {
+        writes.ForEach(static write => write.Evaluation = null);
+        Refuse(writes, outcome, reason);
+    }
+
+    // The result of writes that were evaluated in a view and at an end of the log. Batch is null if they wrote nothing.
+    private sealed record EvaluatedBatch(MasterView View, LogPosition LogEnd, Batch? Batch, Message[] Messages);
 
     // A batch that is in the log and not applied yet, with the writes that wait for it.
     private sealed record InFlightBatch(List<WaitingWrite> Writes, long BeganAt, BatchTrace? Trace = null);

@@ -3,12 +3,15 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// Writes that wait to be ordered, in two queues: short writes, and long ones, which have more than
-/// <see cref="Write.LongWriteBytes"/> bytes. Node scheduler only.
+/// Writes that wait to be ordered, in three queues: short writes, long ones, which have more than
+/// <see cref="Write.LongWriteBytes"/> bytes, and slow ones, which have a <see cref="Transaction.ClientTime"/>. Node
+/// scheduler only.
 /// </summary>
 /// <remarks>
 /// A batch takes short writes first, then the long writes that still fit. If no long write fits, the next batch begins
-/// with a long write. So a short write waits for at most one long write, and long writes do not starve.
+/// with a long write. So a short write waits for at most one long write, and long writes do not starve. One slow write
+/// comes last. Slow writes are served by self-clocked fair queueing (Golestani 1994): while a client with scripts of
+/// 200 ms gets one turn, a client with scripts of 10 ms gets twenty.
 /// </remarks>
 internal sealed class WriteQueue
 {
@@ -18,7 +21,7 @@ internal sealed class WriteQueue
     /// <summary>The maximum size of all waiting writes.</summary>
     public const long MaxBytes = 64L << 20;
 
-    /// <summary>The maximum size of the waiting long writes. The rest is reserved for short ones.</summary>
+    /// <summary>The maximum size of the waiting long and slow writes. The rest is reserved for short ones.</summary>
     public const long MaxLongBytes = MaxBytes / 4 * 3;
 
     /// <summary>The maximum size of one batch. Only a batch with a single write may be larger.</summary>
@@ -35,25 +38,30 @@ internal sealed class WriteQueue
 
     private readonly Queue<WaitingWrite> _shortWrites = new();
     private readonly Queue<WaitingWrite> _longWrites = new();
+    private readonly PriorityQueue<WaitingWrite, TimeSpan> _slowWrites = new(); // by their virtual time of completion
+    private TimeSpan _virtualTime; // that of the last slow write that was taken
     private long _shortBytes;
     private long _longBytes;
     private bool _nextBatchBeginsWithLong;
 
     /// <summary>True if no write is waiting.</summary>
-    public bool IsEmpty => _putBack.Count + _shortWrites.Count + _longWrites.Count == 0;
+    public bool IsEmpty => !HasQuickWrites && _slowWrites.Count == 0;
+
+    /// <summary>True if a write is waiting outside of the queue of slow writes.</summary>
+    public bool HasQuickWrites => _putBack.Count + _shortWrites.Count + _longWrites.Count > 0;
 
     /// <summary>Adds a write. Returns false if the queue is full.</summary>
     public bool TryAdd(WaitingWrite write)
     {
         if (
-            _shortWrites.Count + _longWrites.Count >= MaxWrites
+            _shortWrites.Count + _longWrites.Count + _slowWrites.Count >= MaxWrites
             || _shortBytes + _longBytes + write.SizeBytes > MaxBytes
         )
         {
             return false;
         }
 
-        if (write.SizeBytes <= Write.LongWriteBytes)
+        if (write.SizeBytes <= Write.LongWriteBytes && !write.IsSlow)
         {
             _shortWrites.Enqueue(write);
             _shortBytes += write.SizeBytes;
@@ -65,7 +73,15 @@ internal sealed class WriteQueue
             return false;
         }
 
-        _longWrites.Enqueue(write);
+        if (write.IsSlow)
+        {
+            _slowWrites.Enqueue(write, _virtualTime + write.Transaction.ClientTime);
+        }
+        else
+        {
+            _longWrites.Enqueue(write);
+        }
+
         _longBytes += write.SizeBytes;
         return true;
     }
@@ -80,7 +96,7 @@ internal sealed class WriteQueue
     }
 
     /// <summary>Takes the writes of the next batch.</summary>
-    public List<WaitingWrite> TakeBatch()
+    public List<WaitingWrite> TakeBatch(bool takesSlowWrite = true)
     {
         List<WaitingWrite> batch = [.. _putBack];
         if (batch.Count > 0)
@@ -99,6 +115,13 @@ internal sealed class WriteQueue
         MoveToBatch(_shortWrites, ref _shortBytes, batch, ref size);
         longWritesTaken += MoveToBatch(_longWrites, ref _longBytes, batch, ref size);
         _nextBatchBeginsWithLong = longWritesTaken == 0 && _longWrites.Count > 0;
+        if (takesSlowWrite && _slowWrites.TryDequeue(out WaitingWrite? slow, out TimeSpan completion))
+        {
+            batch.Add(slow);
+            _longBytes -= slow.SizeBytes;
+            _virtualTime = completion;
+        }
+
         return batch;
     }
 
@@ -109,7 +132,9 @@ internal sealed class WriteQueue
     /// <summary>Removes and returns all writes.</summary>
     public IReadOnlyList<WaitingWrite> TakeAll()
     {
-        WaitingWrite[] all = [.. _putBack, .. _shortWrites, .. _longWrites];
+        IEnumerable<WaitingWrite> slow = _slowWrites.UnorderedItems.Select(static item => item.Element);
+        WaitingWrite[] all = [.. _putBack, .. _shortWrites, .. _longWrites, .. slow];
+        _slowWrites.Clear();
         _putBack.Clear();
         _shortWrites.Clear();
         _longWrites.Clear();

@@ -45,7 +45,6 @@ internal static class InternalCommands
                 return true;
             case Command.DueRowName:
                 DueRows.DoNextStep(keys, command.Keys[0], pageBytes);
-                reply.Ok();
                 return true;
             default:
                 return false;

@@ -1,0 +1,66 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Core.Storage;
+
+/// <summary>
+/// Sums up the counts and the digest of a <see cref="StoreState"/>. Every store uses this class, so that all stores
+/// count each kind of row alike. Not thread-safe.
+/// </summary>
+public sealed class EntryCounts
+{
+    private long _entries;
+    private long _liveBytes;
+    private long _digest;
+    private long _records;
+    private long _shortRecords;
+    private long _shortRecordBytes;
+
+    /// <summary>Counts an entry that is not a tombstone.</summary>
+    /// <param name="key">The entry's key.</param>
+    /// <param name="sign">1 for an entry that is added, and -1 for one that is removed.</param>
+    /// <param name="liveBytes">The size of its key and value in bytes.</param>
+    /// <param name="hash">Its <see cref="EntryHash"/>.</param>
+    public void Add(string key, int sign, long liveBytes, long hash)
+    {
+        if (InternalKeys.IsInDigest(key))
+        {
+            _digest += sign * hash;
+        }
+
+        if (!InternalKeys.IsInternal(key))
+        {
+            _entries += sign;
+            _liveBytes += sign * liveBytes;
+        }
+        else if (InternalKeys.IsPage(key))
+        {
+            _liveBytes += sign * liveBytes;
+        }
+        else if (InternalKeys.IsIdempotencyRecord(key))
+        {
+            _records += sign;
+        }
+        else if (InternalKeys.IsShortIdempotencyRecord(key))
+        {
+            _shortRecords += sign;
+            _shortRecordBytes += sign * liveBytes;
+        }
+    }
+
+    /// <summary>Returns <paramref name="next"/> with the counts of <paramref name="old"/> plus these.</summary>
+    public StoreState ApplyTo(StoreState next, StoreState old)
+    {
+        ArgumentNullException.ThrowIfNull(next);
+        ArgumentNullException.ThrowIfNull(old);
+        return next with
+        {
+            Entries = old.Entries + _entries,
+            LiveBytes = old.LiveBytes + _liveBytes,
+            Digest = old.Digest + _digest,
+            Idempotency = next.Idempotency with { Count = old.Idempotency.Count + _records },
+            ShortIdempotency = next.ShortIdempotency with { Count = old.ShortIdempotency.Count + _shortRecords },
+            ShortIdempotencyBytes = old.ShortIdempotencyBytes + _shortRecordBytes,
+        };
+    }
+}

@@ -1,0 +1,208 @@
+using System.Text;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Server.Formats;
+using Diststore.Server.Redis.Collections;
+using Diststore.Tests.Common;
+
+namespace Diststore.Server.Tests.Redis;
+
+/// <summary>Compares trees with pages of 64 bytes with plain lists, while they grow and shrink.</summary>
+public sealed class PageTreeTests
+{
+    private const int PageBytes = 64;
+    private const int Steps = 3000;
+    private const string Key = "key";
+
+    private readonly KeySpace _keys;
+    private int _maxHeight;
+    private int _dueSteps;
+
+    public PageTreeTests()
+    {
+        var time = new TestTime();
+        _keys = new KeySpace([], DateTimeOffset.UnixEpoch, time, new Random(1))
+        {
+            Store = new MemoryStore(Guid.Empty, time),
+        };
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public void A_list_has_the_items_of_its_model(int seed)
+    {
+        var random = new Random(seed);
+        List<string> model = [];
+        for (int step = 0; step < Steps; step++)
+        {
+            Collection list = Open(ValueKind.List);
+            for (int changes = random.Next(1, 8); changes > 0; changes--)
+            {
+                int rank = random.Next(3) == 0 ? random.Next(2) * model.Count : random.Next(model.Count + 1);
+                string text = DrawText(random);
+                var item = new Item(Key: default, Encoding.ASCII.GetBytes(text));
+                if (rank == model.Count || random.Next(10) < (IsGrowing(step) ? 7 : 2))
+                {
+                    list.Items.Insert(rank, item);
+                    model.Insert(rank, text);
+                }
+                else if (random.Next(3) == 0)
+                {
+                    list.Items.Replace(rank, item);
+                    model[rank] = text;
+                }
+                else
+                {
+                    int count = DrawCount(random, step, model.Count - rank);
+                    list.Items.Remove(rank, count);
+                    model.RemoveRange(rank, count);
+                }
+            }
+
+            list.Save();
+            PageTree tree = Open(ValueKind.List).Items;
+            Assert.Equal(model.Count, tree.Count);
+            int first = random.Next(model.Count);
+            int length = Math.Min(20, model.Count - first);
+            Assert.Equal(model.GetRange(first, length), tree.Read(first, length).Select(item => TextOf(item.Value)));
+            if (step % 100 == 0)
+            {
+                IEnumerable<Item> backward = tree.Read(model.Count - 1, model.Count, isBackward: true);
+                Assert.Equal(Enumerable.Reverse(model), backward.Select(item => TextOf(item.Value)));
+                CheckPages(ValueKind.List);
+            }
+        }
+
+        Assert.InRange(_maxHeight, 4, 20);
+        Assert.NotEqual(0, _dueSteps);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public void A_sorted_set_has_the_members_of_its_model(int seed)
+    {
+        var random = new Random(seed);
+        var comparer = Comparer<(int Score, string Name)>.Create(static (a, b) =>
+            a.Score != b.Score ? a.Score.CompareTo(b.Score) : string.CompareOrdinal(a.Name, b.Name)
+        );
+        List<(int Score, string Name)> model = [];
+        List<string> formerNames = ["none"];
+        int staleSteps = 0;
+        for (int step = 0; step < Steps; step++)
+        {
+            Collection collection = Open(ValueKind.SortedSet);
+            var set = new SortedSet(collection);
+            staleSteps += collection.HasStaleRows ? 1 : 0;
+            for (int changes = random.Next(1, 8); changes > 0; changes--)
+            {
+                string name = random.Next(4) == 0 ? formerNames[random.Next(formerNames.Count)] : DrawText(random);
+                byte[] bytes = Encoding.ASCII.GetBytes(name);
+                int index = model.FindIndex(member => member.Name == name);
+                Assert.Equal(index < 0 ? null : model[index].Score, set.ScoreOf(bytes));
+                if (index >= 0)
+                {
+                    Assert.Equal(index, set.RankOf(model[index].Score, bytes));
+                    model.RemoveAt(index);
+                }
+
+                if (random.Next(10) < (IsGrowing(step) ? 9 : 3))
+                {
+                    (int Score, string Name) member = (random.Next(-2, 3), name);
+                    set.Set(bytes, member.Score);
+                    model.Insert(~model.BinarySearch(member, comparer), member);
+                    formerNames.Add(name);
+                    continue;
+                }
+
+                Assert.Equal(index >= 0, set.Remove(bytes));
+                int rank = random.Next(model.Count / 8);
+                int count = DrawCount(random, step, model.Count - rank);
+                set.Remove(rank, count);
+                model.RemoveRange(rank, count);
+            }
+
+            set.Save();
+            if (step % 100 == 50)
+            {
+                set = new SortedSet(Open(ValueKind.SortedSet));
+                Assert.Equal(model, set.Read(rank: 0, set.Count).Select(member => ((int)member.Score, TextOf(member.Name))));
+                Assert.Equal(model.Count(member => member.Score <= 0), set.RankOf(0, includesEqual: true));
+                CheckPages(ValueKind.SortedSet);
+                Assert.False(Open(ValueKind.SortedSet).HasStaleRows);
+            }
+        }
+
+        Assert.InRange(_maxHeight, 4, 20);
+        Assert.NotEqual(0, staleSteps);
+    }
+
+    private static bool IsGrowing(int step) => step % 1000 < 800;
+
+    // Long texts have the same first 300 bytes, so inner pages cannot tell them apart.
+    private static string DrawText(Random random) => new string('x', random.Next(20) == 0 ? 300 : 0) + random.Next();
+
+    private static int DrawCount(Random random, int step, int max)
+    {
+        bool isLong = !IsGrowing(step) && random.Next(4) == 0;
+        return isLong ? random.Next(max * 3 / 4, max + 1) : Math.Min(max, 1);
+    }
+
+    private static string TextOf(ReadOnlyMemory<byte> bytes) => Encoding.ASCII.GetString(bytes.Span);
+
+    private Collection Open(ValueKind kind)
+    {
+        _keys.BeginCommand();
+        _keys.BeginStep();
+        return Collection.Open(_keys, Key, kind, PageBytes);
+    }
+
+    // Does all due work. Then the stored pages of the key's tree must be exactly those that its top pages reach.
+    private void CheckPages(ValueKind kind)
+    {
+        while (_keys.Changes.FirstOrDefault(IsDueRow) is { } row)
+        {
+            _keys.BeginCommand();
+            DueRows.DoNextStep(_keys, row.Key, PageBytes);
+            _dueSteps++;
+        }
+
+        Collection collection = Open(kind);
+        if (collection.TreeId is not { } treeId)
+        {
+            return;
+        }
+
+        List<string> reached = [];
+        for (int tree = 0; tree < CollectionValues.TreeCountOf(kind); tree++)
+        {
+            var pages = new StoredPages(collection, tree);
+            Page top = pages.ReadTop().Page;
+            _maxHeight = Math.Max(_maxHeight, top.Height);
+            reached.AddRange(PagesBelow(pages, top).Select(page => StoredPages.KeyOf(treeId, tree, page.Number)));
+        }
+
+        HeadPage stored = _keys.Scan(InternalKeys.PagesOf(treeId), after: null, maxKeys: 1);
+        Assert.Equal(reached.Order(StringComparer.Ordinal), stored.Heads.Select(static head => head.Key));
+
+        static bool IsDueRow(Entry entry) => !entry.IsTombstone && InternalKeys.IsDueRow(entry.Key);
+    }
+
+    private static List<Page> PagesBelow(StoredPages pages, Page page)
+    {
+        int sizeInParent = page.SizeBytes;
+        byte[] firstKeyInParent = page.FirstKey.ToArray();
+        pages.Load(page);
+        Assert.Equal(sizeInParent, page.SizeBytes);
+        Assert.Equal(firstKeyInParent, page.FirstKey.ToArray());
+        Assert.NotEqual(0, page.Count);
+        if (page.IsLeaf)
+        {
+            Assert.True(page.SizeBytes <= PageBytes || page.Count == 1);
+            return [page];
+        }
+
+        return [page, .. page.Children.SelectMany(child => PagesBelow(pages, child))];
+    }
+}
