@@ -20,10 +20,13 @@ public enum NodeRole
     Learner = 3,
 }
 
-/// <summary>The names of the roles in responses and metrics.</summary>
+/// <summary>Extensions of <see cref="NodeRole"/>.</summary>
 public static class NodeRoles
 {
-    /// <summary>Returns the name of a role.</summary>
+    /// <summary>Returns true for the primary and the secondary.</summary>
+    public static bool IsInSyncMaster(this NodeRole role) => role is NodeRole.Primary or NodeRole.Secondary;
+
+    /// <summary>Returns the name of a role in responses and metrics.</summary>
     public static string ToName(this NodeRole role) =>
         role switch
         {

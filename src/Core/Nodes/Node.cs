@@ -683,15 +683,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     // Calls handle if this node is the primary. Otherwise calls refuse with the newest known view, so that the reply
     // can tell the caller which node is the primary.
     private Task<T> AsPrimaryAsync<T>(Func<PrimaryRole, Task<T>> handle, Func<MasterView?, T> refuse) =>
-        _context.OnSchedulerAsync(() =>
-        {
-            if (_roleManager.Primary is { } primary)
-            {
-                return handle(primary);
-            }
-
-            return Task.FromResult(refuse(_roleManager.Views.Newest));
-        });
+        _context.OnSchedulerAsync(() => _roleManager.AsPrimaryAsync(handle, refuse));
 
     private Task<bool> RunOnSchedulerAsync(Action action) =>
         _context.OnSchedulerAsync(() =>

@@ -91,7 +91,11 @@ internal sealed class RoleManager
     /// <summary>Called after this node has begun to act in a new view.</summary>
     public Action? OnViewEntered { get; set; }
 
-    private static bool IsInSyncMaster(NodeRole role) => role is NodeRole.Primary or NodeRole.Secondary;
+    /// <summary>
+    /// Passes a request to the primary's role. If this node is not the primary, refuses it with the newest known view.
+    /// </summary>
+    public Task<T> AsPrimaryAsync<T>(Func<PrimaryRole, Task<T>> handle, Func<MasterView?, T> refuse) =>
+        Primary is { } primary ? handle(primary) : Task.FromResult(refuse(Views.Newest));
 
     /// <summary>
     /// Begins to serve reads as the primary. Called when this node has applied the whole log that it took over.
@@ -158,7 +162,7 @@ internal sealed class RoleManager
     /// </summary>
     public void OnApplied(Batch batch)
     {
-        if (IsInSyncMaster(Role))
+        if (Role.IsInSyncMaster())
         {
             Changes.Add(batch);
             OnDataChanged?.Invoke();
@@ -211,7 +215,7 @@ internal sealed class RoleManager
             _lostPrimary = null;
         }
 
-        if (isNewHistory || IsInSyncMaster(formerRole) != IsInSyncMaster(role))
+        if (isNewHistory || formerRole.IsInSyncMaster() != role.IsInSyncMaster())
         {
             // Drop the copies first, so that no read finds an old copy after UpdateReadSource.
             Copies.Clear();
@@ -281,7 +285,7 @@ internal sealed class RoleManager
             return ReadSourceKind.None;
         }
 
-        if (!IsInSyncMaster(Role) || !_context.Store.State.IsFullySynced)
+        if (!Role.IsInSyncMaster() || !_context.Store.State.IsFullySynced)
         {
             return ReadSourceKind.Copies;
         }

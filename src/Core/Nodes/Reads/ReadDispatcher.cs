@@ -7,6 +7,7 @@ using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes.Health;
 using Diststore.Core.Nodes.Polling;
 using Diststore.Core.Replication;
+using Diststore.Core.Replication.Primary;
 using Diststore.Core.Storage;
 
 namespace Diststore.Core.Nodes.Reads;
@@ -243,20 +244,7 @@ internal sealed class ReadDispatcher(
             return null;
         }
 
-        DateTimeOffset now = context.Time.GetUtcNow();
-        for (int i = 0; i < entries.Length; i++)
-        {
-            if (entries[i] is { IsTombstone: true })
-            {
-                entries[i] = null;
-            }
-            else if (entries[i]?.HasExpired(now) == true)
-            {
-                return null; // the tombstone of an expired entry must be written first, see PrimaryReads
-            }
-        }
-
-        return entries;
+        return PrimaryReads.TryMakeSnapshot(entries, context.Time.GetUtcNow()) ? entries : null;
     }
 
     // True if this node serves reads as the primary, and the given view is still the active view.

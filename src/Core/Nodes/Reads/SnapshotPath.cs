@@ -58,64 +58,74 @@ internal sealed class SnapshotPath
     }
 
     /// <summary>Reads the keys if this node is the primary. Node scheduler only.</summary>
-    public Task<SnapshotReply> ReadAsPrimaryAsync(MultiGetRequest query)
-    {
-        if (_roleManager.Primary is { } primary)
-        {
-            return primary.Reads.ReadSnapshotAsync(query);
-        }
+    public Task<SnapshotReply> ReadAsPrimaryAsync(MultiGetRequest query) =>
+        _roleManager.AsPrimaryAsync(
+            primary => primary.Reads.ReadSnapshotAsync(query),
+            newestView => Unknown with { View = newestView }
+        );
 
-        return Task.FromResult(Unknown with { View = _roleManager.Views.Newest });
-    }
-
-    // Returns the replies to the first reads. The other reads then make calls of their own.
+    // Each read is an array of keys. Returns the replies to the first reads; the others then make calls of their own.
+    // A batch can need several calls. Its replies stay in memory until the last one, so their size is limited.
     private async Task<SnapshotReply?[]> ReadBatchAsync(string[][] reads)
     {
-        var replies = new List<SnapshotReply?>(reads.Length);
-        long bytes = 0;
-        while (replies.Count < reads.Length && bytes < MultiGetRequest.MaxValueBytes)
+        if (reads is [var onlyRead])
         {
-            string[] keys = KeysOfOneCall(reads.AsSpan(replies.Count));
-            SnapshotReply shared = await AskPrimaryAsync(keys);
-            if (shared.Status is SnapshotStatus.Unknown or SnapshotStatus.Busy || reads.Length == 1)
+            return [await AskPrimaryAsync(onlyRead)];
+        }
+
+        var replies = new List<SnapshotReply?>(reads.Length);
+        long replyBytes = 0;
+        while (replies.Count < reads.Length && replyBytes < MultiGetRequest.MaxValueBytes)
+        {
+            string[][] waiting = reads[replies.Count..];
+            string[][] sent = FirstThatFit(waiting, MultiGetRequest.MaxKeys);
+            SnapshotReply shared = await AskPrimaryAsync([.. sent.SelectMany(static keys => keys)]);
+            if (shared.Status is SnapshotStatus.Unknown or SnapshotStatus.Busy)
             {
-                replies.AddRange(Enumerable.Repeat(shared, reads.Length - replies.Count));
+                replies.AddRange(Enumerable.Repeat(shared, waiting.Length));
                 break;
             }
 
-            int start = 0;
-            while (replies.Count < reads.Length && start + reads[replies.Count].Length <= shared.Entries.Length)
+            string[][] answered = FirstThatFit(sent, shared.Entries.Length);
+            replies.AddRange(Split(shared, answered));
+            if (answered.Length < sent.Length)
             {
-                int end = start + reads[replies.Count].Length;
-                replies.Add(shared with { Entries = shared.Entries[start..end] });
-                start = end;
+                break; // long values have filled the reply, or keys have expired
             }
 
-            if (start < keys.Length)
-            {
-                break; // the values of one read have filled the reply, or its keys have expired
-            }
-
-            bytes += shared.Entries.Sum(static entry => (long)(entry?.SizeBytes ?? 0));
+            replyBytes += shared.Entries.Sum(static entry => (long)(entry?.SizeBytes ?? 0));
         }
 
         return [.. replies];
     }
 
-    private static string[] KeysOfOneCall(ReadOnlySpan<string[]> reads)
+    // Returns the first reads that together have at most maxKeys keys.
+    private static string[][] FirstThatFit(string[][] reads, int maxKeys)
     {
-        var keys = new List<string>();
-        foreach (string[] read in reads)
+        int count = 0;
+        int keyCount = 0;
+        while (count < reads.Length && keyCount + reads[count].Length <= maxKeys)
         {
-            if (keys.Count + read.Length > MultiGetRequest.MaxKeys)
-            {
-                break;
-            }
-
-            keys.AddRange(read);
+            keyCount += reads[count].Length;
+            count++;
         }
 
-        return [.. keys];
+        return reads[..count];
+    }
+
+    // Returns a reply for each read, with its part of the shared entries.
+    private static IEnumerable<SnapshotReply> Split(SnapshotReply shared, string[][] reads)
+    {
+        int start = 0;
+        foreach (string[] keys in reads)
+        {
+            Entry?[] entries = shared.Entries[start..(start + keys.Length)];
+            yield return shared with
+            {
+                Entries = entries,
+            };
+            start += keys.Length;
+        }
     }
 
     private Task<SnapshotReply> AskPrimaryAsync(string[] keys)

@@ -219,7 +219,7 @@ internal sealed class WritePath(
     )
     {
         WriteResult result = ToResult(reply, Name);
-        if (roleManager.Role is not (NodeRole.Primary or NodeRole.Secondary))
+        if (!roleManager.Role.IsInSyncMaster())
         {
             roleManager.Copies.OnWritten(transaction, result, context.Time.GetElapsedTime(sentAt));
         }

@@ -88,6 +88,28 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             () => SnapshotReply.WithoutEntries(SnapshotStatus.Busy, Name)
         );
 
+    /// <summary>
+    /// Turns stored entries into the answer of a strong read, by replacing each tombstone with <see langword="null"/>.
+    /// Returns false if an entry has expired, because its tombstone must be in the log first. Thread-safe.
+    /// </summary>
+    public static bool TryMakeSnapshot(Entry?[] entries, DateTimeOffset now)
+    {
+        bool hasExpired = false;
+        for (int i = 0; i < entries.Length; i++)
+        {
+            if (entries[i] is { IsTombstone: true })
+            {
+                entries[i] = null;
+            }
+            else if (entries[i]?.HasExpired(now) == true)
+            {
+                hasExpired = true;
+            }
+        }
+
+        return !hasExpired;
+    }
+
     private async ValueTask<bool> IsCurrentForAsync(FetchRequest[] requests)
     {
         if (requests.All(MayUseLease))
@@ -128,7 +150,13 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             }
 
             DateTimeOffset now = context.Time.GetUtcNow();
-            Entry?[] entries = [.. stored.Select(static entry => entry is { IsTombstone: false } ? entry : null)];
+            Entry?[] entries = [.. stored];
+            if (TryMakeSnapshot(entries, now))
+            {
+                int fitting = MultiGetResult.CountThatFit(entries, MultiGetRequest.MaxValueBytes);
+                return new SnapshotReply(SnapshotStatus.Read, entries[..fitting], Name);
+            }
+
             EntryHead[] expired =
             [
                 .. entries
@@ -137,12 +165,6 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
                     .Select(EntryHead.Of)
                     .DistinctBy(static head => head.Key),
             ];
-            if (expired.Length == 0)
-            {
-                int fitting = MultiGetResult.CountThatFit(entries, MultiGetRequest.MaxValueBytes);
-                return new SnapshotReply(SnapshotStatus.Read, entries[..fitting], Name);
-            }
-
             await primary.Expiry.ExpireAsync(expired);
         }
 

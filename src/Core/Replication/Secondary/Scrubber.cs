@@ -177,7 +177,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
             damaged = [.. all.Where(store => store.Reason == QuarantineReason.Damaged && store.History == history)];
         }
 
-        if (damaged.Length == 0 || roleManager.Role is not (NodeRole.Primary or NodeRole.Secondary))
+        if (damaged.Length == 0 || !roleManager.Role.IsInSyncMaster())
         {
             _inSyncSince = null;
             return;
