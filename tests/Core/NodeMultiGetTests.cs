@@ -237,6 +237,38 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         static string[] KeysOfRead(int read) => [.. Enumerable.Range(0, 30).Select(key => $"{read}-{key}")];
     }
 
+    [Theory]
+    [InlineData(0, new[] { 1000, 200 })]
+    [InlineData(MultiGetRequest.MaxValueBytes, new[] { 1000, 100, 100 })]
+    public async Task A_batch_of_strong_reads_ends_at_its_byte_limit(int firstValueBytes, int[] expectedKeysOfCalls)
+    {
+        var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var keysOfCalls = new List<int>();
+        _pair.SnapshotGate = gate.Task;
+        _pair.OnSnapshot = query =>
+        {
+            keysOfCalls.Add(query.Keys.Length);
+            Entry?[] entries = [.. query.Keys.Select(key => Made(key, key == "0-0" ? firstValueBytes : 0))];
+            return new SnapshotReply(SnapshotStatus.Read, entries, "p");
+        };
+
+        // The first reads have a call each. The twelve reads behind them form one batch, and ten fit into its first call.
+        string[][] firstReads = [.. Enumerable.Range(0, BatchLimits.MaxConcurrentCalls).Select(KeysOfFirstRead)];
+        string[][] reads = [.. firstReads, .. Enumerable.Range(0, 12).Select(KeysOfRead)];
+        Task<MultiGetResult>[] results = [.. reads.Select(keys => ReadAsync(new ReadOptions(IsStrong: true), keys))];
+        gate.SetResult();
+
+        for (int i = 0; i < reads.Length; i++)
+        {
+            Assert.Equal(reads[i], (await results[i]).Entries.Select(static entry => entry!.Key));
+        }
+
+        Assert.Equal(expectedKeysOfCalls, keysOfCalls.Where(static keys => keys > 1));
+
+        static string[] KeysOfFirstRead(int read) => [$"first-{read}"];
+        static string[] KeysOfRead(int read) => [.. Enumerable.Range(0, 100).Select(key => $"{read}-{key}")];
+    }
+
     [Fact]
     public async Task Keys_that_were_deleted_from_here_by_prefix_do_not_reappear()
     {
