@@ -34,8 +34,8 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
     // pages.
     private const int MaxGrowthMiB = 4 * (InFlightMiB + (2 * CacheMiB) + QueueMiB + BatchesMiB + WriteBuffersMiB);
 
-    // Four interpreters of 16 MiB, and for each 4 MiB of values. They count four times too.
-    private const int MaxScriptsGrowthMiB = 4 * 4 * (16 + 4);
+    // One script runs at a time. It has 16 MiB of memory, reads 32 MiB and writes 16 MiB. They count four times too.
+    private const int MaxScriptsGrowthMiB = 4 * (16 + 32 + 16);
 
     // The requests of each well-behaved client between two steps of the test.
     private const int RequestsPerStep = 20;

@@ -56,6 +56,21 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         "require 'Illuminate/Cache/autoload.php'; require 'Illuminate/Redis/autoload.php';",
         "add: [true,false,true]\nincrement: [11,10,\"10\"]\nforget: [true,false]\nlock: [true,false]\nrelease: [false,true,\"ran\",true]"
     )]
+    [InlineData(
+        "laravel-queue.php",
+        "require 'Illuminate/Queue/autoload.php'; require 'Illuminate/Redis/autoload.php';",
+        "waiting: [5000]\nworked: [5000,5000,0]\ndelayed: [null,1]\nattempts: [1,2,3]\ncleared: [2,0]"
+    )]
+    [InlineData(
+        "laravel-broadcast.php",
+        "require 'Illuminate/Broadcasting/autoload.php'; require 'Illuminate/Redis/autoload.php';",
+        "orders shipped 1\nprivate-ann shipped 1\norders paid 2\n"
+    )]
+    [InlineData(
+        "symfony-cache.php",
+        "require 'Symfony/Component/Cache/autoload.php';",
+        "saved: [true,5000]\ndeleted: [true,4999]\nby one tag: [true,2499]\nby the other: [true,0,\"kept\"]\ncleared: [true,[]]"
+    )]
     public async Task A_program_for_PHP_prints_the_same(string script, string libraries, string expected)
     {
         await SkipWithoutAsync("php", "-r", $"new Redis(); {libraries}");
@@ -63,14 +78,30 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     }
 
     [SkippableTheory]
-    [InlineData(8, "cache", "sliding: True grüße\ncache8: absexp=-1 data=grüße sldexp=18000000000\nremoved: True")]
-    [InlineData(10, "cache", "sliding: True grüße\ncache10: absexp=-1 data=grüße sldexp=18000000000\nremoved: True")]
+    [InlineData(
+        8,
+        "cache",
+        "binary: True Hash \nempty: 0 True\nsliding: True grüße\ncache8: absexp=-1 data=grüße sldexp=18000000000\nremoved: True"
+    )]
+    [InlineData(
+        10,
+        "cache",
+        "binary: True Hash \nempty: 0 True\nsliding: True grüße\ncache10: absexp=-1 data=grüße sldexp=18000000000\nremoved: True"
+    )]
     [InlineData(8, "session", "new: 0 0\nstored: 1 2 3")]
     [InlineData(10, "session", "new: 0 0\nstored: 1 2 3")]
     [InlineData(8, "hybrid", "hit: stored Hash True\nremoved: False\nremoved by tag: created Hash")]
     [InlineData(10, "hybrid", "hit: stored Hash True\nremoved: False\nremoved by tag: created Hash")]
     [InlineData(8, "lock", "held: True\nreleased: True\nextended: True\nlost: True\nowner: other")]
     [InlineData(10, "lock", "held: True\nreleased: True\nextended: True\nlost: True\nowner: other")]
+    [InlineData(10, "output", "stored: True 5000\nhit: old\nevicted: True 0\nmiss: new")]
+    [InlineData(
+        10,
+        "orleans",
+        "silos: Active Active\nregistered: True\nunregistered: True\nactivated again: True True\n"
+            + "reminded: tea 1\nreminder removed: 0\ncleared: 0\nsilos: Active Dead"
+    )]
+    [InlineData(10, "hangfire", "finished: True\nran: 203 203\nfailed: 1 out of tea\nleft: 0 0 0\nrecurring: 1 0")]
     public async Task A_program_for_ASP_NET_prints_the_same(int version, string scenario, string expected)
     {
         await SkipWithoutAsync("redis-server", "--version");
@@ -95,6 +126,13 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
             throughGateway ? servers.Gateway : servers.Node,
             "errors: 0, replies: 2000\n2000\n3"
         );
+    }
+
+    [SkippableFact]
+    public async Task The_benchmark_of_Redis_runs_its_default_list()
+    {
+        await SkipWithoutAsync("redis-benchmark", "--version");
+        await CompareAsync(["sh", "redis-benchmark.sh"], servers.Node, "\"MSET (10 keys)\"\n1000\n1000\n1\n0");
     }
 
     [SkippableTheory]

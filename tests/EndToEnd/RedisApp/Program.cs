@@ -16,6 +16,8 @@ builder.Services.AddSession();
 builder.Services.AddDataProtection().SetApplicationName("test").PersistKeysToFileSystem(new DirectoryInfo("keys"));
 #if CACHE10
 Peer.AddServices(builder.Services, redis);
+builder.Services.AddOutputCache();
+builder.Services.AddStackExchangeRedisOutputCache(options => options.ConfigurationOptions = redis);
 #endif
 await using WebApplication app = builder.Build();
 await (
@@ -27,6 +29,9 @@ await (
         "lock" => Scenarios.LockAsync(app),
         "serve" => Site.ServeAsync(app, redis),
 #if CACHE10
+        "output" => OutputCacheScenario.RunAsync(app),
+        "orleans" => OrleansScenario.RunAsync(redis, int.Parse(args[2], provider: null)),
+        "hangfire" => HangfireScenario.RunAsync(redis),
         "peer" => Peer.ServeAsync(app, redis),
         "protect" => Peer.ProtectAsync(redis, args[3], int.Parse(args[4], provider: null)),
 #endif

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Text;
 using Medallion.Threading.Redis;
 using Microsoft.Extensions.Caching.Distributed;
@@ -11,6 +12,7 @@ namespace Diststore.RedisApp;
 internal static class Scenarios
 {
     private static readonly TimeSpan Minutes = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan BackgroundDeadline = TimeSpan.FromSeconds(40);
 
     // Both builds use the same servers, so the keys have the version.
     private static readonly string Key = $"cache{typeof(RedisCache).Assembly.GetName().Version!.Major}";
@@ -21,7 +23,7 @@ internal static class Scenarios
             app.Services.GetRequiredService<IDistributedCache>(),
             app.Services.GetRequiredService<IDatabase>()
         );
-        byte[] binary = [.. Enumerable.Range(0, 100_000).Select(static i => (byte)i)];
+        byte[] binary = [.. Enumerable.Range(0, 2 << 20).Select(static i => (byte)(i % 251))];
         Show("missing", await cache.GetAsync(Key) is null);
         await cache.SetAsync(Key, binary);
         Show(
@@ -116,6 +118,23 @@ internal static class Scenarios
         Show("owner", await db.StringGetAsync(key));
     }
 
-    private static void Show(string label, params object?[] values) =>
+    public static void Show(string label, params object?[] values) =>
         Console.WriteLine($"{label}: {string.Join(' ', values)}");
+
+    /// <summary>Waits for work that a library does in the background. Returns false if it does not happen.</summary>
+    public static async Task<bool> BecomesTrueAsync(Func<Task<bool>> condition)
+    {
+        var clock = Stopwatch.StartNew();
+        while (!await condition())
+        {
+            if (clock.Elapsed > BackgroundDeadline)
+            {
+                return false;
+            }
+
+            await Task.Delay(50); // polls: the libraries have no event for it
+        }
+
+        return true;
+    }
 }
