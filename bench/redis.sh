@@ -3,7 +3,11 @@
 #   - Valkey makes the same promise: it has a replica, both sync each write, and WAITAOF follows each pipeline of writes.
 #   - Kvrocks syncs each write to one disk.
 # The reads get random keys that have an expiry, as sessions do. Installs the peers from conda-forge with micromamba,
-# unless BENCH_PEERS names a folder that has them. At the end, SET runs at full speed for some minutes.
+# unless BENCH_PEERS names a folder that has them. BENCH_CASES selects some of the parts:
+#   peers    GET and SET, against the peers
+#   queues   LPUSH, RPOP and a rate limit's script, against our own SET
+#   sizes    commands on collections of KEYS elements, against the same on 1,000 elements
+#   steady   SET at full speed for some minutes
 #
 #   bench/redis.sh [ROUNDS [SECONDS [KEYS [MINUTES]]]]        default: 5 rounds of 3 s, a million keys, 10 minutes
 set -euo pipefail
@@ -14,11 +18,6 @@ need curl dotnet
 disk=$(on_disk)
 publish src/Silo
 build bench/Load
-peers=${BENCH_PEERS:-$work/peers/bin}
-if [[ ! -x $peers/valkey-server ]]; then
-  command -v micromamba >/dev/null || { say "install micromamba, or set BENCH_PEERS to a folder with Valkey and Kvrocks"; exit 1; }
-  micromamba create -q -y -p "$work/peers" -c conda-forge valkey-server=9.1.0 kvrocks=2.14.0 >"$work/build.log"
-fi
 
 # --- Servers.
 start_valkey() { # NAME ADDRESS OPTION...
@@ -26,31 +25,41 @@ start_valkey() { # NAME ADDRESS OPTION...
   start "$1" "$peers/valkey-server" --bind "$2" --port "$free_port" --dir "$work/$1" --protected-mode no --save '' \
     --appendonly yes --appendfsync always "${@:3}"
 }
-start_valkey valkey 127.1.5.1 --repl-diskless-sync-delay 0
-start_valkey replica 127.1.5.2 --replicaof 127.1.5.1 "$free_port"
-start kvrocks "$peers/kvrocks" --bind 127.1.5.3 --port "$free_port" --dir "$work/kvrocks" --rocksdb.write_options.sync yes
+start_peers() {
+  peers=${BENCH_PEERS:-$work/peers/bin}
+  if [[ ! -x $peers/valkey-server ]]; then
+    command -v micromamba >/dev/null || { say "install micromamba, or set BENCH_PEERS to a folder with Valkey and Kvrocks"; exit 1; }
+    micromamba create -q -y -p "$work/peers" -c conda-forge valkey-server=9.1.0 kvrocks=2.14.0 >"$work/build.log"
+  fi
+  start_valkey valkey 127.1.5.1 --repl-diskless-sync-delay 0
+  start_valkey replica 127.1.5.2 --replicaof 127.1.5.1 "$free_port"
+  start kvrocks "$peers/kvrocks" --bind 127.1.5.3 --port "$free_port" --dir "$work/kvrocks" --rocksdb.write_options.sync yes
+}
+selected() { [[ " ${BENCH_CASES:-peers queues sizes steady} " == *" $1 "* ]]; }
+if selected peers; then start_peers; fi
 newest=$((base + 6)) copies=$((base + 7))
 start_silos --Diststore:Redis:Port=$newest --Diststore:Redis:CopiesPort=$copies
 curl -fsS -o /dev/null -X PUT -d 1 "${nodes[0]}/v1/kv/first" # the first write elects the masters
 until_complete 1 3
 declare -A address=(
-  [valkey]=127.1.5.1:$free_port [kvrocks]=127.1.5.3:$free_port
+  [valkey]=127.1.5.1:$free_port [kvrocks]=127.1.5.3:$free_port [all]=$(first_nodes 3 $newest)
   [primary]=$(host_with primary):$newest [other]=$(host_with copies):$newest [copies]=$(host_with copies):$copies)
 
-# rate SERVER COMMAND CONNECTIONS PIPELINE [KEYS]: prints the commands per second. Fails at the first error or miss.
+# rate SERVER COMMAND CONNECTIONS PIPELINE [KEYS [OPTION...]]: prints the commands per second. Fails at the first error or miss.
 rate() {
   local waitaof=0
   if [[ $1 == valkey && $2 != get ]]; then waitaof=1; fi
   dotnet "$(program bench/Load Diststore.Load)" redis --server "${address[$1]}" --command "$2" --connections "$3" \
-    --pipeline "$4" --keys "${5:-$keys}" --seconds "$seconds" --waitaof $waitaof
+    --pipeline "$4" --keys "${5:-$keys}" --seconds "$seconds" --waitaof $waitaof "${@:6}"
 }
 
-for server in valkey kvrocks primary; do
-  say "filling $server"
-  rate $server fill 50 64 >/dev/null
-done
+# ratio_of NAME NAME: prints the median of the rounds' ratios of two files of rates.
+ratio_of() {
+  paste "$work/$1.rates" "$work/$2.rates" | awk '{ printf "%.2f\n", $1 / $2 }' >"$work/ratios"
+  median "$work/ratios"
+}
 
-# --- The cases, as "TEXT|NODE|TARGET|COMMAND CONNECTIONS PIPELINE [KEYS]". The target is a ratio to Valkey.
+# --- The cases for the peers, as "TEXT|NODE|TARGET|COMMAND CONNECTIONS PIPELINE [KEYS]". The target is a ratio to Valkey.
 # The reads come first, because SET removes the expiry of a key.
 cases=(
   'newest `GET` at the primary, one connection|primary|0.6|get 1 1'
@@ -61,32 +70,108 @@ cases=(
   '`SET`, 50 connections|primary|0.9|set 50 1'
   '`SET`, pipelines of 16|primary|0.4|set 50 16')
 
-echo
-echo "\`bench/redis.sh $rounds $seconds $keys\`: medians, values of 100 bytes, $(nproc) cores for all processes, $disk."
-echo
-echo "| a second | Diststore | Valkey | Kvrocks | ratio to Valkey | target |"
-echo "| --- | --- | --- | --- | --- | --- |"
-for case in "${cases[@]}"; do
-  IFS='|' read -r text node target load <<<"$case"
-  read -r -a load <<<"$load"
-  rm -f "$work"/*.rates
-  rate "$node" "${load[@]}" >/dev/null # warms up
-  for ((round = 1; round <= rounds; round++)); do
-    for server in "$node" valkey kvrocks; do rate "$server" "${load[@]}" >>"$work/$server.rates"; done
+compare_peers() {
+  for server in valkey kvrocks primary; do
+    say "filling $server"
+    rate $server fill 50 64 >/dev/null
   done
-  paste "$work/$node.rates" "$work/valkey.rates" | awk '{ printf "%.2f\n", $1 / $2 }' >"$work/ratios"
-  ratio=$(median "$work/ratios")
-  echo "| $text | $(median "$work/$node.rates") | $(median "$work/valkey.rates") | $(median "$work/kvrocks.rates") |" \
-    "$ratio | ${target:+$target, $(met "$ratio" '>=' "$target")} |"
-done
+  echo
+  echo "| a second | Diststore | Valkey | Kvrocks | ratio to Valkey | target |"
+  echo "| --- | --- | --- | --- | --- | --- |"
+  for case in "${cases[@]}"; do
+    IFS='|' read -r text node target load <<<"$case"
+    read -r -a load <<<"$load"
+    rm -f "$work"/*.rates
+    rate "$node" "${load[@]}" >/dev/null # warms up
+    for ((round = 1; round <= rounds; round++)); do
+      for server in "$node" valkey kvrocks; do rate "$server" "${load[@]}" >>"$work/$server.rates"; done
+    done
+    ratio=$(ratio_of "$node" valkey)
+    echo "| $text | $(median "$work/$node.rates") | $(median "$work/valkey.rates") | $(median "$work/kvrocks.rates") |" \
+      "$ratio | ${target:+$target, $(met "$ratio" '>=' "$target")} |"
+  done
+  for peer in valkey replica kvrocks; do stop $peer; done
+}
+
+# --- Writes of 50 connections to one key, as "TEXT|NODE|TARGET|COMMAND". The target is a ratio to the first row.
+queues=(
+  '`SET` of random keys at the primary|primary||set'
+  '`LPUSH`|primary|1.0|lpush'
+  '`RPOP`|primary|1.0|rpop'
+  '`SET` of random keys at all three nodes|all||set'
+  "a rate limit's script at all three nodes|all|0.6|limit")
+
+compare_queues() {
+  local queued=$((25000 * seconds * (rounds + 1))) # with the pushes, more than the pops can take
+  rate primary fill-list 4 1 $queued >/dev/null
+  for ((round = 0; round <= rounds; round++)); do
+    if ((round == 1)); then rm "$work"/*.rates; fi # the first round warms up
+    for case in "${queues[@]}"; do
+      IFS='|' read -r text node target command <<<"$case"
+      if [[ $command == set ]]; then size=$keys; else size=$queued; fi
+      rate "$node" "$command" 50 1 "$size" >>"$work/$node-$command.rates"
+    done
+  done
+  echo
+  echo "| 50 connections | a second | ratio to \`SET\` | target |"
+  echo "| --- | --- | --- | --- |"
+  for case in "${queues[@]}"; do
+    IFS='|' read -r text node target command <<<"$case"
+    ratio=$(ratio_of "$node-$command" primary-set)
+    echo "| $text | $(median "$work/$node-$command.rates") | $ratio | ${target:+$target, $(met "$ratio" '>=' "$target")} |"
+  done
+}
+
+# --- The cost of size. The collections keep their sizes: pushes and pops undo each other, and HSET and ZADD change random
+# elements. Another client sends PUTs meanwhile.
+max_cost=3 max_put_ms=50
+
+# beside_puts SIZE COMMAND OPTION...: adds the rate to SIZE.rates, and the 99th percentile of the PUTs in ms to SIZE.puts.
+beside_puts() {
+  dotnet "$(program bench/Load Diststore.Load)" posts --api v1 --urls "$(node_with primary)" --connections 1 --warm-up 1 \
+    --seconds "$seconds" >"$work/posts" &
+  local posts=$! p99 failed
+  seconds=$((seconds + 1)) rate primary "$2" 50 1 "$1" "${@:3}" >>"$work/$1.rates"
+  wait $posts
+  read -r _ _ p99 _ failed <"$work/posts"
+  ((failed == 0)) || { say "$failed PUTs failed beside $2"; exit 1; }
+  echo $(((p99 + 500) / 1000)) >>"$work/$1.puts"
+}
+
+compare_sizes() {
+  for type in list hash sorted; do
+    say "filling the $type after $SECONDS s"
+    for size in 1000 "$keys"; do rate primary fill-$type 4 1 "$size" >/dev/null; done
+  done
+  echo
+  echo "| 50 connections, a second | 1,000 elements | $keys elements | cost | target | PUTs meanwhile, 99 % in ms | target |"
+  echo "| --- | --- | --- | --- | --- | --- | --- |"
+  for load in 'lpush --undo rpop' 'rpop --undo lpush' hset zadd zrank zscore; do
+    read -r -a load <<<"$load"
+    rm -f "$work"/*.rates "$work"/*.puts
+    for ((round = 1; round <= rounds; round++)); do
+      for size in 1000 "$keys"; do beside_puts "$size" "${load[@]}"; done
+    done
+    cost=$(ratio_of 1000 "$keys") p99=$(median "$work/$keys.puts")
+    echo "| \`${load[0]^^}\` | $(median "$work/1000.rates") | $(median "$work/$keys.rates") |" \
+      "$cost | $max_cost, $(met "$cost" '<=' $max_cost) | $p99 | $max_put_ms, $(met "$p99" '<' $max_put_ms) |"
+  done
+}
 
 # --- A steady load shows whether compactions and purges keep up.
-((minutes > 1)) || exit 0
-for peer in valkey replica kvrocks; do stop $peer; done
-for ((minute = 1; minute <= minutes; minute++)); do
-  seconds=60 rate primary set 50 16 >>"$work/steady"
-done
-ratio=$(awk 'NR == 1 { first = $1 } END { printf "%.2f\n", $1 / first }' "$work/steady")
+run_steadily() {
+  for ((minute = 1; minute <= minutes; minute++)); do
+    seconds=60 rate primary set 50 16 >>"$work/steady"
+  done
+  ratio=$(awk 'NR == 1 { first = $1 } END { printf "%.2f\n", $1 / first }' "$work/steady")
+  echo
+  echo "\`SET\` in pipelines of 16, minute by minute: $(paste -s -d ' ' "$work/steady")."
+  echo "The last minute has $ratio of the first. Target: 0.7, $(met "$ratio" '>=' 0.7)."
+}
+
 echo
-echo "\`SET\` in pipelines of 16, minute by minute: $(paste -s -d ' ' "$work/steady")."
-echo "The last minute has $ratio of the first. Target: 0.7, $(met "$ratio" '>=' 0.7)."
+echo "\`bench/redis.sh $rounds $seconds $keys\`: medians, values of 100 bytes, $(nproc) cores for all processes, $disk."
+if selected peers; then compare_peers; fi
+if selected queues; then compare_queues; fi
+if selected sizes; then compare_sizes; fi
+if selected steady && ((minutes > 1)); then run_steadily; fi

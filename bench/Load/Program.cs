@@ -15,8 +15,10 @@ const string Usage = """
         stores the numbered entries of this range; its end is exclusive
     Diststore.Load reads --urls URL,URL,... --count N --of N [--connections N] [--bytes N]
         reads random entries out of the first --of that fill stored, and compares
-    Diststore.Load redis --server ADDRESS:PORT --command get|set|fill [--seconds N] [--connections N] [--pipeline N] [--keys N] [--waitaof 1]
-        reads or writes random keys; fill writes all of them, with an expiry; --waitaof ends each pipeline with WAITAOF; prints commands per second
+    Diststore.Load redis --server ADDRESS:PORT,... --command NAME [--seconds N] [--connections N] [--pipeline N] [--keys N] [--waitaof 1] [--undo NAME]
+        get and set use random keys; fill writes all of them, with an expiry; limit runs a rate limit's script on one key;
+        lpush, rpop, hset, zadd, zrank and zscore use collections of --keys elements, which fill-list, fill-hash and fill-sorted write;
+        --waitaof ends each pipeline with WAITAOF; --undo alternates with another command, which is not measured; prints commands per second
     Diststore.Load list --get URL
         lists all keys; prints their number
     Diststore.Load long-keys|large|delete|expire --urls URL,URL,... --count N [--connections N] [--key-bytes N | --bytes N | --in SECONDS]

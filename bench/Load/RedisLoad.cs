@@ -3,65 +3,65 @@ using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using System.Text.RegularExpressions;
 
 namespace Diststore.Load;
 
 /// <summary>
 /// Sends pipelines of Redis commands on many connections from one thread. Each connection has one pipeline under way.
-/// The load costs little: a request is a template in which only the digits of the keys change, and a reply is compared
-/// with the expected bytes instead of being parsed.
+/// The load costs little: a request is a template in which only the digits of some numbers change, and a reply is
+/// compared with the expected bytes instead of being parsed.
 /// </summary>
 internal sealed class RedisLoad
 {
-    private const string KeyPrefix = "key:";
-    private const int KeyDigits = 9;
+    // In a request, this stands for a number below --keys: the next one in a fill, and otherwise a random one.
+    private const string Number = "#########";
+
+    // In an expected reply, this stands for any digits.
+    private const char Digits = '#';
+
+    private const int ElementsPerFill = 1000;
+
+    // With --undo, the size of a collection changes by so many elements.
+    private const int CommandsPerTurn = 500;
+
+    private const string RateLimitScript =
+        "local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end return n";
+
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(30);
 
+    private readonly List<Socket> _sockets;
     private readonly int _keys;
     private readonly bool _isFill;
     private readonly int _depth;
     private readonly byte[] _request;
-    private readonly List<int> _digitOffsets = [];
+    private readonly int[] _numberOffsets;
+    private readonly int _numbersPerElement;
     private readonly byte[] _expected;
     private readonly byte[] _buffer;
     private int _nextKey;
 
-    private RedisLoad(Arguments arguments)
+    private RedisLoad(Arguments arguments, string command, List<Socket> sockets)
     {
-        string command = arguments.One("command");
+        _sockets = sockets;
         _keys = arguments.Number("keys", 1_000_000);
-        _isFill = command == "fill";
+        _isFill = command.StartsWith("fill", StringComparison.Ordinal);
         _depth = arguments.Number("pipeline", 1);
 
-        string value = new('x', arguments.Number("bytes", 100));
-        string key = KeyPrefix + new string('0', KeyDigits);
-        (string[] words, string reply) = command switch
-        {
-            "get" => (new[] { "GET", key }, $"${value.Length}\r\n{value}\r\n"),
-            "set" => (["SET", key, value], "+OK\r\n"),
-            "fill" => (["SET", key, value, "EX", "86400"], "+OK\r\n"),
-            _ => throw new ArgumentException($"--command takes get, set or fill, not {command}"),
-        };
-
-        var request = new StringBuilder();
-        var expected = new StringBuilder();
-        string encoded = Encode(words);
-        for (int i = 0; i < _depth; i++)
-        {
-            _digitOffsets.Add(request.Length + encoded.IndexOf(key, StringComparison.Ordinal) + KeyPrefix.Length);
-            request.Append(encoded);
-            expected.Append(reply);
-        }
-
+        (string[] words, string reply) = TemplateOf(command, valueBytes: arguments.Number("bytes", 100));
+        string request = string.Concat(Enumerable.Repeat(Encode(words), _depth));
+        string expected = string.Concat(Enumerable.Repeat(reply, _depth));
         if (arguments.Number("waitaof", 0) == 1)
         {
-            request.Append(Encode(["WAITAOF", "1", "1", "0"]));
-            expected.Append("*2\r\n:1\r\n:1\r\n");
+            request += Encode(["WAITAOF", "1", "1", "0"]);
+            expected += "*2\r\n:1\r\n:1\r\n";
         }
 
-        _request = Encoding.ASCII.GetBytes(request.ToString());
-        _expected = Encoding.ASCII.GetBytes(expected.ToString());
-        _buffer = new byte[_expected.Length];
+        _request = Encoding.ASCII.GetBytes(request);
+        _numberOffsets = [.. Regex.Matches(request, Number).Select(static match => match.Index)];
+        _numbersPerElement = Math.Max(1, _numberOffsets.Length / _depth / ElementsPerFill);
+        _expected = Encoding.ASCII.GetBytes(expected);
+        _buffer = new byte[_expected.Length + (_depth * Number.Length)];
     }
 
     /// <summary>Runs the load, and prints the commands per second.</summary>
@@ -70,20 +70,24 @@ internal sealed class RedisLoad
     /// </exception>
     public static int Run(Arguments arguments)
     {
-        var load = new RedisLoad(arguments);
-        var server = IPEndPoint.Parse(arguments.One("server"));
+        IPEndPoint[] servers = [.. arguments.One("server").Split(',').Select(IPEndPoint.Parse)];
         var duration = TimeSpan.FromSeconds(arguments.Number("seconds", 3));
         var sockets = new List<Socket>();
         try
         {
             for (int i = 0; i < arguments.Number("connections", 50); i++)
             {
+                IPEndPoint server = servers[i % servers.Length];
                 var socket = new Socket(server.AddressFamily, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
                 sockets.Add(socket);
                 socket.Connect(server);
             }
 
-            Console.WriteLine(load.Measure(sockets, duration).ToString("F0", CultureInfo.InvariantCulture));
+            var load = new RedisLoad(arguments, arguments.One("command"), sockets);
+            double rate = arguments.All("undo") is [string undo]
+                ? load.MeasureInTurnsWith(new RedisLoad(arguments, undo, sockets), duration)
+                : load.Measure(duration);
+            Console.WriteLine(rate.ToString("F0", CultureInfo.InvariantCulture));
             return 0;
         }
         finally
@@ -95,14 +99,98 @@ internal sealed class RedisLoad
     private static string Encode(string[] words) =>
         $"*{words.Length}\r\n" + string.Concat(words.Select(static word => $"${word.Length}\r\n{word}\r\n"));
 
-    private double Measure(List<Socket> sockets, TimeSpan duration)
+    private static IEnumerable<string> Repeat(params string[] element) =>
+        Enumerable.Repeat(element, ElementsPerFill).SelectMany(static words => words);
+
+    // Returns the words of a command and its reply. The key of a collection has its size.
+    private (string[] Words, string Reply) TemplateOf(string command, int valueBytes)
+    {
+        const string Key = $"key:{Number}";
+        const string Integer = ":#\r\n";
+        string value = new('x', valueBytes);
+        string numbered = Number.PadRight(valueBytes, 'x');
+        string bulk = $"${value.Length}\r\n{value}\r\n";
+        string list = $"list:{_keys}";
+        string hash = $"hash:{_keys}";
+        string sorted = $"sorted:{_keys}";
+        return command switch
+        {
+            "get" => (["GET", Key], bulk),
+            "set" => (["SET", Key, value], "+OK\r\n"),
+            "fill" => (["SET", Key, value, "EX", "86400"], "+OK\r\n"),
+            "limit" => (["EVALSHA", LoadScript(), "1", "limit", "60000"], Integer),
+            "lpush" => (["LPUSH", list, numbered], Integer),
+            "rpop" => (["RPOP", list], $"${numbered.Length}\r\n{Digits}{numbered[Number.Length..]}\r\n"),
+            "hset" => (["HSET", hash, Key, numbered], ":0\r\n"),
+            "zadd" => (["ZADD", sorted, Number, Key], ":0\r\n"),
+            "zrank" => (["ZRANK", sorted, Key], Integer),
+            "zscore" => (["ZSCORE", sorted, Key], "$#\r\n#\r\n"),
+            "fill-list" => (["LPUSH", list, .. Repeat(numbered)], Integer),
+            "fill-hash" => (["HSET", hash, .. Repeat(Key, numbered)], Integer),
+            "fill-sorted" => (["ZADD", sorted, .. Repeat(Number, Key)], Integer),
+            _ => throw new ArgumentException($"there is no command {command}"),
+        };
+    }
+
+    // Returns the digest of the rate limit's script.
+    private string LoadScript()
+    {
+        using var stream = new NetworkStream(_sockets[0], ownsSocket: false);
+        using var reader = new StreamReader(stream);
+        stream.Write(Encoding.ASCII.GetBytes(Encode(["SCRIPT", "LOAD", RateLimitScript])));
+        string? header = reader.ReadLine();
+        if (header != "$40")
+        {
+            throw new InvalidDataException($"unexpected reply: {header}");
+        }
+
+        return reader.ReadLine()!;
+    }
+
+    private double Measure(TimeSpan duration)
     {
         var clock = Stopwatch.StartNew();
-        long commands = 0;
+        long commands = SendWhile(_ => _isFill ? _nextKey < _keys : clock.Elapsed < duration);
+        return commands / clock.Elapsed.TotalSeconds;
+    }
 
-        // The connections that wait for a reply, with the number of its bytes that have arrived.
-        Dictionary<Socket, int> waiting = sockets.ToDictionary(static socket => socket, static _ => 0);
-        sockets.ForEach(Send);
+    private double MeasureInTurnsWith(RedisLoad undo, TimeSpan duration)
+    {
+        var clock = Stopwatch.StartNew();
+        var measured = new Stopwatch();
+        long commands = 0;
+        while (clock.Elapsed < duration)
+        {
+            measured.Start();
+            commands += SendWhile(static sent => sent < CommandsPerTurn);
+            measured.Stop();
+            undo.SendWhile(static sent => sent < CommandsPerTurn);
+        }
+
+        return commands / measured.Elapsed.TotalSeconds;
+    }
+
+    // The condition gets the number of commands sent. Returns that number when all have their replies.
+    private long SendWhile(Func<long, bool> condition)
+    {
+        long sent = 0;
+
+        // The connections that wait for a reply, with the number of its expected bytes that have arrived.
+        var waiting = new Dictionary<Socket, int>();
+        void Continue(Socket socket)
+        {
+            if (!condition(sent))
+            {
+                waiting.Remove(socket);
+                return;
+            }
+
+            waiting[socket] = 0;
+            Send(socket);
+            sent += _depth;
+        }
+
+        _sockets.ForEach(Continue);
         var readable = new List<Socket>();
         while (waiting.Count > 0)
         {
@@ -116,55 +204,59 @@ internal sealed class RedisLoad
 
             foreach (Socket socket in readable)
             {
-                waiting[socket] += Receive(socket, offset: waiting[socket]);
-                if (waiting[socket] < _expected.Length)
+                waiting[socket] = Receive(socket, offset: waiting[socket]);
+                if (waiting[socket] == _expected.Length)
                 {
-                    continue;
-                }
-
-                commands += _depth;
-                bool isDone = _isFill ? _nextKey >= _keys : clock.Elapsed >= duration;
-                if (isDone)
-                {
-                    waiting.Remove(socket);
-                }
-                else
-                {
-                    waiting[socket] = 0;
-                    Send(socket);
+                    Continue(socket);
                 }
             }
         }
 
-        return commands / clock.Elapsed.TotalSeconds;
+        return sent;
     }
 
     private void Send(Socket socket)
     {
-        foreach (int offset in _digitOffsets)
+        for (int i = 0; i < _numberOffsets.Length; i++)
         {
-            int key = _isFill ? _nextKey % _keys : Random.Shared.Next(_keys);
-            _nextKey++;
-            key.TryFormat(_request.AsSpan(offset, KeyDigits), out _, "D9", CultureInfo.InvariantCulture);
+            int number = _isFill ? (_nextKey + (i / _numbersPerElement)) % _keys : Random.Shared.Next(_keys);
+            number.TryFormat(_request.AsSpan(_numberOffsets[i]), out _, "D9", CultureInfo.InvariantCulture);
         }
 
+        _nextKey += _numberOffsets.Length / _numbersPerElement;
         socket.Send(_request);
     }
 
+    // Compares what has arrived with the expected reply from an offset on. Returns the next offset.
     private int Receive(Socket socket, int offset)
     {
-        int count = socket.Receive(_buffer.AsSpan(offset));
+        int count = socket.Receive(_buffer);
         if (count == 0)
         {
             throw new IOException("the server has closed the connection");
         }
 
-        Span<byte> received = _buffer.AsSpan(offset, count);
-        if (!received.SequenceEqual(_expected.AsSpan(offset, count)))
+        ReadOnlySpan<byte> rest = _buffer.AsSpan(0, count);
+        while (true)
         {
-            throw new InvalidDataException($"unexpected reply: {Encoding.ASCII.GetString(received)}");
-        }
+            int same = rest.CommonPrefixLength(_expected.AsSpan(offset));
+            offset += same;
+            rest = rest[same..];
+            if (rest.IsEmpty)
+            {
+                return offset;
+            }
 
-        return count;
+            if (offset == _expected.Length || _expected[offset] != Digits)
+            {
+                throw new InvalidDataException($"unexpected reply: {Encoding.ASCII.GetString(_buffer, 0, count)}");
+            }
+
+            rest = rest.TrimStart("0123456789"u8);
+            if (!rest.IsEmpty)
+            {
+                offset++;
+            }
+        }
     }
 }
