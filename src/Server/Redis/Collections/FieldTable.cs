@@ -77,6 +77,10 @@ internal sealed class FieldTable(PageTree tree, Random random)
         return !exists;
     }
 
+    /// <summary>Adds a field unless it exists. Returns true if the field is new.</summary>
+    public bool TryAdd(ReadOnlySpan<byte> name, ReadOnlyMemory<byte> value = default) =>
+        !Contains(name) && Set(name, value);
+
     /// <summary>Removes a field. Returns whether it existed.</summary>
     public bool Remove(ReadOnlySpan<byte> name)
     {

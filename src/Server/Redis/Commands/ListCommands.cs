@@ -1,100 +1,294 @@
+using Diststore.Server.Formats;
+using Diststore.Server.Redis.Collections;
 using Diststore.Server.Redis.Protocol;
+using static Diststore.Server.Redis.Commands.CollectionCommands;
+using static Diststore.Server.Redis.Commands.CommandKind;
+using static Diststore.Server.Redis.Commands.CommandTraits;
 
 namespace Diststore.Server.Redis.Commands;
 
-/// <summary>The commands for lists. Each gets the items of its key; none if it does not exist.</summary>
+/// <summary>The commands for lists. A list is a <see cref="PageTree"/>, and an index is a rank in it.</summary>
 internal static class ListCommands
 {
-    /// <summary>Returns a command that decodes its list first.</summary>
-    public static Func<Call, string?> Of(Func<Call, List<string>, string?> command) =>
-        call => call.Items() is { } items ? command(call, items) : Errors.Malformed;
+    public static readonly CommandInfo[] Rows =
+    [
+        new("lpush", -3, Write, static call => Push(call, Side.Left), Pages | Grows),
+        new("rpush", -3, Write, static call => Push(call, Side.Right), Pages | Grows),
+        new("lpushx", -3, Write, static call => Push(call, Side.Left, mustExist: true), Pages | Grows),
+        new("rpushx", -3, Write, static call => Push(call, Side.Right, mustExist: true), Pages | Grows),
+        new("lpop", -2, Write, static call => Pop(call, Side.Left), Pages | Removes),
+        new("rpop", -2, Write, static call => Pop(call, Side.Right), Pages | Removes),
+        new("lmpop", -4, Write, PopFromFirstList, Pages | Removes, KeySpec.CountedAt(1)),
+        new("lmove", 5, Write, static call => Move(call, call.SideAt(3), call.SideAt(4)), Pages | Removes, KeySpec.Two),
+        new("rpoplpush", 3, Write, static call => Move(call, Side.Right, Side.Left), Pages | Removes, KeySpec.Two),
+        new("llen", 2, Read, static call => Count(call, ValueKind.List), Pages),
+        new("lindex", 3, Read, Get, Pages),
+        new("lrange", 4, Read, GetRange, Pages),
+        new("lpos", -3, Read, FindPositions, Pages),
+        new("lset", 4, Write, Set, Pages | Grows),
+        new("linsert", 5, Write, Insert, Pages | Grows),
+        new("ltrim", 4, Write, Trim, Pages),
+        new("lrem", 4, Write, Remove, Pages),
+    ];
 
-    public static string? Count(Call call, List<string> items) => call.Integer(items.Count);
+    private static Collection Open(Call call) => call.Open(call.Key, ValueKind.List);
 
-    public static string? Get(Call call, List<string> items) =>
-        items.Count == 0
-            ? call.ItemOrNull(null)
-            : ReadIndex(call, items, out int? index) ?? call.ItemOrNull(index is { } at ? items[at] : null);
-
-    public static string? GetRange(Call call, List<string> items) =>
-        call.ReadRanks(items.Count, out Range range) ?? call.Array(items[range]);
-
-    /// <summary>LPUSH, RPUSH, and with an X at the end only to a list that exists.</summary>
-    public static string? Push(Call call, List<string> items)
+    private static void Push(Call call, Side side, bool mustExist = false)
     {
-        if (items.Count == 0 && call.Info.Name[^1] == 'x')
+        Collection list = Open(call);
+        if (list.Items.Count > 0 || !mustExist)
         {
-            return call.Integer(0);
+            for (int i = 2; i < call.Count; i++)
+            {
+                Add(list.Items, side, new Item(Key: default, call[i]));
+            }
+
+            list.Save();
         }
 
-        bool isLeft = call.Info.Name[0] == 'l';
-        items.InsertRange(isLeft ? 0 : items.Count, [.. isLeft ? call.Texts(2).Reverse() : call.Texts(2)]);
-        return call.Store(items) ?? call.Integer(items.Count);
+        call.Reply.Integer(list.Items.Count);
     }
 
-    public static string? Pop(Call call, List<string> items)
+    private static void Pop(Call call, Side side)
     {
-        long asked = 1;
-        if (call.Count > 3 || (call.Count == 3 && !(Numbers.TryParse(call[2], out asked) && asked >= 0)))
+        long? count = ReadPopCount(call, Errors.Arity(call.Info.Name));
+        Collection list = Open(call);
+        if (list.Items.Count > 0 && count is null)
         {
-            return call.Count > 3 ? Errors.Arity(call.Info.Name) : "ERR value is out of range, must be positive";
+            call.Reply.Bulk(Take(list.Items, side, count: 1)[0].Value.Span);
+            list.Save();
         }
-
-        if (items.Count == 0 && call.Count == 3)
+        else if (count is null)
+        {
+            call.Reply.Null();
+        }
+        else if (list.Items.Count == 0)
         {
             call.Reply.NullArray();
-            return null;
         }
-
-        (bool isLeft, int count) = (call.Info.Name[0] == 'l', (int)Math.Min(asked, items.Count));
-        List<string> taken = isLeft ? items[..count] : [.. Enumerable.Reverse(items[^count..])];
-        return (count > 0 ? call.Store(isLeft ? items[count..] : items[..^count]) : null)
-            ?? (call.Count == 3 ? call.Array(taken) : call.ItemOrNull(taken.FirstOrDefault()));
-    }
-
-    public static string? Set(Call call, List<string> items)
-    {
-        int? index = null;
-        if (
-            (
-                items.Count == 0
-                    ? "ERR no such key"
-                    : ReadIndex(call, items, out index) ?? (index is null ? "ERR index out of range" : null)
-            ) is
-            { } error
-        )
+        else
         {
-            return error;
+            PopMany(call, list, side, count.Value);
         }
-
-        items[index!.Value] = call.Text(3);
-        return call.Store(items) ?? call.Ok();
     }
 
-    public static string? Trim(Call call, List<string> items) =>
-        call.ReadRanks(items.Count, out Range range) ?? call.Store(items[range]) ?? call.Ok();
+    private static void PopFromFirstList(Call call) =>
+        PopFromFirst(call, ValueKind.List, index => call.SideAt(index), PopMany);
 
-    /// <summary>Removes the first items with a value; with a negative count the last ones, and with 0 all.</summary>
-    public static string? Remove(Call call, List<string> items)
+    private static void PopMany(Call call, Collection list, Side side, long count)
     {
-        if (!Numbers.TryParse(call[2], out long count))
+        List<Item> taken = Take(list.Items, side, count);
+        SaveIfChanged(list, taken.Count);
+        WriteItems(call, taken.Count, taken);
+    }
+
+    private static void Move(Call call, Side from, Side to)
+    {
+        Collection source = Open(call);
+        if (source.Items.Count == 0)
         {
-            return Errors.NoInteger;
+            call.Reply.Null();
+            return;
         }
 
-        string value = call.Text(3);
-        int[] found = [.. items.Index().Where(one => one.Item == value).Select(static one => one.Index)];
-        int most = count == 0 ? found.Length : (int)Math.Min(Math.Abs((double)count), found.Length);
-        HashSet<int> removed = [.. count < 0 ? found[^most..] : found[..most]];
-        return (most > 0 ? call.Store([.. items.Where((_, i) => !removed.Contains(i))]) : null) ?? call.Integer(most);
+        // A rotation saves only once, so even a list with one element keeps its expiry.
+        string targetKey = call.Command.Keys[1];
+        Collection target = targetKey == call.Key ? source : call.Open(targetKey, ValueKind.List);
+        Item item = Take(source.Items, from, count: 1)[0];
+        Add(target.Items, to, item);
+        target.Save();
+        if (source != target)
+        {
+            source.Save();
+        }
+
+        call.Reply.Bulk(item.Value.Span);
     }
 
-    // A negative index counts from the end. The index is null if the list has no such item.
-    private static string? ReadIndex(Call call, List<string> items, out int? index)
+    private static void Get(Call call)
     {
-        bool isNumber = Numbers.TryParse(call[2], out long number);
-        index =
-            number < -items.Count || number >= items.Count ? null : (int)(number < 0 ? items.Count + number : number);
-        return isNumber ? null : Errors.NoInteger;
+        PageTree items = Open(call).Items;
+        if (items.Count > 0 && ReadIndex(call, items) is { } rank)
+        {
+            call.Reply.Bulk(items[rank].Value.Span);
+        }
+        else
+        {
+            call.Reply.Null();
+        }
+    }
+
+    private static void GetRange(Call call)
+    {
+        RankRange range = ReadRange(call, out Collection list);
+        WriteItems(call, range.Count, list.Items.Read(range.First, range.Count));
+    }
+
+    private static void FindPositions(Call call)
+    {
+        long firstMatch = 1; // negative to search from the right
+        long? count = null;
+        long maxLength = 0;
+        for (int i = 3; i < call.Count; i += 2)
+        {
+            switch (call.OptionAt(i))
+            {
+                case "RANK":
+                    firstMatch = call.IntegerAt(i + 1);
+                    Call.Require(firstMatch != long.MinValue, Errors.NoNegation);
+                    Call.Require(
+                        firstMatch != 0,
+                        "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... "
+                            + "or use negative to start from the end of the list"
+                    );
+                    break;
+                case "COUNT":
+                    count = call.IntegerAt(i + 1, "ERR COUNT can't be negative", min: 0);
+                    break;
+                case "MAXLEN":
+                    maxLength = call.IntegerAt(i + 1, "ERR MAXLEN can't be negative", min: 0);
+                    break;
+                default:
+                    throw new CommandException(Errors.Syntax);
+            }
+        }
+
+        PageTree items = Open(call).Items;
+        Side side = firstMatch < 0 ? Side.Right : Side.Left;
+        int skipped = int.CreateSaturating(Math.Abs(firstMatch) - 1);
+        IEnumerable<long> positions = Find(items, call[2], side, maxLength).Skip(skipped).Take(LimitOf(count ?? 1));
+        List<long> ranks = [.. positions.Select(position => side.RankOf(position, items.Count))];
+        if (count is not null)
+        {
+            call.Reply.Array(ranks.Count);
+        }
+        else if (ranks.Count == 0)
+        {
+            call.Reply.Null();
+        }
+
+        ranks.ForEach(call.Reply.Integer);
+    }
+
+    private static void Set(Call call)
+    {
+        Collection list = Open(call);
+        Call.Require(list.Items.Count > 0, "ERR no such key");
+        long rank = ReadIndex(call, list.Items) ?? throw new CommandException("ERR index out of range");
+        list.Items.Replace(rank, new Item(Key: default, call[3]));
+        list.Save();
+        call.Reply.Ok();
+    }
+
+    private static void Insert(Call call)
+    {
+        const long NotFound = -1;
+        Side side = call.SideAt(2, "BEFORE", "AFTER");
+        Collection list = Open(call);
+        long pivot = Find(list.Items, call[3], Side.Left).FirstOrDefault(NotFound);
+        if (pivot == NotFound)
+        {
+            call.Reply.Integer(list.Items.Count == 0 ? 0 : NotFound);
+            return;
+        }
+
+        list.Items.Insert(side == Side.Left ? pivot : pivot + 1, new Item(Key: default, call[4]));
+        list.Save();
+        call.Reply.Integer(list.Items.Count);
+    }
+
+    private static void Trim(Call call)
+    {
+        RankRange kept = ReadRange(call, out Collection list);
+        long length = list.Items.Count;
+        list.Items.Remove(kept.End, length - kept.End);
+        list.Items.Remove(rank: 0, kept.First);
+        SaveIfChanged(list, length - kept.Count);
+        call.Reply.Ok();
+    }
+
+    // Removes the first elements with a value; with a negative count the last ones, and with 0 all.
+    private static void Remove(Call call)
+    {
+        long count = call.IntegerAt(2);
+        Side side = count < 0 ? Side.Right : Side.Left;
+        int limit = LimitOf(Math.Abs(Math.Max(count, -long.MaxValue)));
+        Collection list = Open(call);
+        List<RankRange> runs = []; // the positions of adjacent matches
+        foreach (long position in Find(list.Items, call[3], side).Take(limit))
+        {
+            if (runs is [.., RankRange last] && last.End == position)
+            {
+                runs[^1] = last with { Count = last.Count + 1 };
+            }
+            else
+            {
+                runs.Add(new RankRange(position, Count: 1));
+            }
+        }
+
+        // The farthest run goes first, so the positions of the others stay valid.
+        runs.Reverse();
+        runs.ForEach(run => RemoveAt(list.Items, side, run));
+        long removed = runs.Sum(static run => run.Count);
+        SaveIfChanged(list, removed);
+        call.Reply.Integer(removed);
+    }
+
+    private static void Add(PageTree items, Side side, Item item) =>
+        items.Insert(side == Side.Left ? 0 : items.Count, item);
+
+    // Removes up to so many elements from a side, and returns them. The caller saves the list.
+    private static List<Item> Take(PageTree items, Side side, long count)
+    {
+        List<Item> taken = [.. ReadFrom(items, side, count)];
+        RemoveAt(items, side, new RankRange(First: 0, taken.Count));
+        return taken;
+    }
+
+    private static void RemoveAt(PageTree items, Side side, RankRange positions) =>
+        items.Remove(side.RanksOf(positions, items.Count).First, positions.Count);
+
+    private static IEnumerable<Item> ReadFrom(PageTree items, Side side, long count) =>
+        items.Read(side.RankOf(position: 0, items.Count), Math.Min(count, items.Count), side == Side.Right);
+
+    // Returns the positions of a value, counted from a side. Reads pages only as far as the caller goes.
+    private static IEnumerable<long> Find(PageTree items, byte[] value, Side side, long maxLength = 0)
+    {
+        long position = 0;
+        foreach (Item item in ReadFrom(items, side, LimitOf(maxLength)))
+        {
+            if (item.Value.Span.SequenceEqual(value))
+            {
+                yield return position;
+            }
+
+            position++;
+        }
+    }
+
+    // A negative index counts from the end. Returns null if the list has no such element.
+    private static long? ReadIndex(Call call, PageTree items)
+    {
+        long index = call.IntegerAt(2);
+        long rank = index < 0 ? items.Count + index : index;
+        return rank >= 0 && rank < items.Count ? rank : null;
+    }
+
+    private static RankRange ReadRange(Call call, out Collection list)
+    {
+        long start = call.IntegerAt(2);
+        long stop = call.IntegerAt(3);
+        list = Open(call);
+        return RankRange.Of(start, stop, list.Items.Count);
+    }
+
+    private static void WriteItems(Call call, long count, IEnumerable<Item> items)
+    {
+        call.Reply.Array(count);
+        foreach (Item item in items)
+        {
+            call.Reply.Bulk(item.Value.Span);
+        }
     }
 }
