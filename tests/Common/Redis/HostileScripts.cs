@@ -6,18 +6,22 @@ namespace Diststore.Tests.Common.Redis;
 internal static class HostileScripts
 {
     private const string Time = "runs for more than 200 ms";
-    private const string Memory = "more than 16 MiB of memory";
-    private const string Either = "the script was stopped"; // a slow machine reaches the time first
-    private const string Pattern = "pattern could take too long";
-    private const string Large = "more than 4 MiB";
+    private const string Memory = "more than 64 MiB of memory";
+    private const string Either = "was stopped and has changed nothing"; // a slow machine reaches the time first
     private const string Long = "local s = ('x'):rep(1e3):rep(1e3) ";
+    private const string Forever = "function() while true do end end";
 
     public static (string Script, string Reason)[] All { get; } =
     [
         ("redis.call('set', KEYS[1], 1) while true do end", Time),
-        ("while true do pcall(function() while true do end end) end", Time),
+        ($"while true do pcall({Forever}) end", Time),
+        ($"xpcall({Forever}, {Forever})", Time),
+        ($"for i = 1, 1e9 do setmetatable({{}}, {{__gc = {Forever}}}) end", Either),
+        ("local t = {} setmetatable(t, {__call = t}) t()", "attempt to call"),
+        ("local t = {} setmetatable(t, {__index = t}) return unpack(t, 1, 9e5)", "ERR"),
+        ("while true do redis.pcall('incr', KEYS[1]) end", Time),
         ("local function f() return f() end f()", Time),
-        ("local function f() return 1 + f() end f()", Either),
+        ("local function f() return 1 + f() end f()", "ERR"),
         ("local t = {} for i = 1, 1e9 do t[i] = i end", Either),
         ("local t = {} while true do t = {t} end", Either),
         ("redis.call('set', KEYS[1], 1) return #('x'):rep(1e9)", Memory),
@@ -25,20 +29,23 @@ internal static class HostileScripts
         ("local s = 'x' while true do s = s .. s end", Either),
         ($"{Long}return #({string.Join("..", Enumerable.Repeat("s", 150))})", Either),
         ($"{Long}return #s:sub(1, 1000):gsub('', function() return s end)", Either),
-        ("return ('a'):rep(60):find(('a*'):rep(20) .. 'b')", Pattern),
-        ("return ('a'):rep(40):match(('a?'):rep(40) .. ('a'):rep(40))", Pattern),
-        ($"{Long}return (s .. s):find(s .. 'y', 1, true)", Pattern),
+        ("return ('a'):rep(60):find(('a*'):rep(20) .. 'b')", Time),
+        ("return ('a'):rep(40):match(('a?'):rep(40) .. ('a'):rep(40))", Time),
+        ($"{Long}return (s .. s):find(s .. 'y', 1, true)", Either),
+        ($"{Long}return s:find('[' .. ('y'):rep(6e4) .. 'x]*z')", Time),
         ($"{Long}local t = {{}} for i = 1, 1e4 do t[i] = s end table.sort(t)", Time),
         ("local a, b = ('\\0'):rep(1e6), ('\\0'):rep(1e6) while a <= b do end", Time),
-        ("return #('x'):rep(1e6):gsub('', ('a'):rep(900):gmatch('a*b'))", Time),
         ($"local a = ('\\0'):rep(1e3):rep(6e3) {string.Concat(Enumerable.Repeat("if a < a then end ", 1000))}", Time),
         ("local t = {} for i = 60, 0, -1 do t[1 << i] = 1 end table.insert(t, 1, 1)", "the table is too long"),
         ("local t = {} t[1], t[2] = t, t return t", Either),
-        ($"{Long}return {{s, s, s, s, s}}", Either),
-        ($"{Long}redis.call('hset', KEYS[1], s, s, s, s, s, s)", Large),
-        ($"{Long}while true do redis.pcall('append', KEYS[1], s) end", Large),
-        ("setmetatable({}, {__gc = function() while true do end end})", "nonexistent global variable 'setmetatable'"),
+        ("local t = {} for i = 1, 9 do t[i] = t end return cmsgpack.pack(t)", Either),
+        ("return #cjson.decode('[' .. ('[],'):rep(1e3):rep(4e3) .. '1]')", Either),
+        ($"{Long}local t = {{}} for i = 1, 20 do t[i] = s end return t", Either),
+        ($"{Long}local t = {{}} for i = 1, 1e4 do t[i] = s end redis.call('rpush', KEYS[1], unpack(t))", Either),
+        ($"{Long}for i = 1, 1e9 do redis.pcall('set', KEYS[1] .. i, s) end", Either),
+        ("loadstring('local a return a' .. (' or a'):rep(5e4))", Time),
+        ("assert(loadstring(('goto a '):rep(3e4) .. '::a::'))", "break and goto"),
         ($"return {new string('(', 10_000)}1", "Error compiling script"),
-        ($"return '{new string('x', 70_000)}'", "at most 65536 bytes"),
+        ($"return '{new string('x', 270_000)}'", "at most 262144 bytes"),
     ];
 }

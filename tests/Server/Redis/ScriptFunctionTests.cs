@@ -1,5 +1,8 @@
+using System.Reflection;
+using System.Runtime.CompilerServices;
 using System.Text;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Scripts;
 using Diststore.Tests.Common;
@@ -7,37 +10,28 @@ using KeraLua;
 
 namespace Diststore.Server.Tests.Redis;
 
-/// <summary>No function that a script can reach runs for long, whatever its arguments are.</summary>
+/// <summary>The libraries behave as in Redis, and no function runs for long, whatever its arguments are.</summary>
 public sealed class ScriptFunctionTests
 {
-    // Before you add a function, read its source: sandbox.lua says which work the limits cover.
-    private const string Reviewed = """
-        assert error ipairs next pairs pcall rawequal rawget select tonumber tostring type unpack
-        math.abs math.acos math.asin math.atan math.ceil math.cos math.deg math.exp math.floor math.fmod math.log
-        math.log10 math.max math.min math.modf math.pow math.rad math.random math.sin math.sqrt math.tan
-        redis.call redis.error_reply redis.log redis.pcall redis.replicate_commands redis.set_repl redis.sha1hex
-        redis.status_reply
-        string.byte string.char string.find string.format string.gmatch string.gsub string.len string.lower
-        string.match string.rep string.reverse string.sub string.upper
-        table.concat table.getn table.insert table.remove table.sort
-        __add __div __idiv __mod __mul __pow __sub __unm
-        """;
+    // Before you add a function of C, read its source: sandbox.lua says which work the limits cover.
+    private const string ReviewedNatives = "assert error getmetatable ipairs next pairs rawequal rawget select type";
 
-    // Gets the sandbox. Returns the names of all functions that are in a script's globals or in the strings' metatable.
+    // Runs after the sandbox's files. Returns the names of the functions in a script's globals, with "=" for those of C.
     private const string Walk = """
-        local run = load(...)(nil, function() return false end, nil)
+        debug.sethook()
         local names, seen = {}, {}
         local function walk(value, name)
-          if type(value) == 'function' then names[#names + 1] = name end
+          if type(value) == 'function' then
+            names[#names + 1] = (debug.getinfo(value).what == 'C' and '=' or '') .. name
+          end
           if type(value) ~= 'table' or seen[value] then return end
           seen[value] = true
-          for key, inner in pairs(value) do walk(inner, (name and name .. '.' or '') .. key) end
-          local fallback = (getmetatable(value) or {}).__index
+          for key, inner in next, value do walk(inner, (name and name .. '.' or '') .. key) end
+          local fallback = (debug.getmetatable(value) or {}).__index
           if type(fallback) == 'table' then walk(fallback, name) end
         end
-        run('KEYS.globals = _ENV', '', setmetatable({}, { __newindex = function(_, _, found) walk(found) end }), {})
-        debug.sethook()
-        walk(getmetatable(''))
+        walk(select(3, compile('return _ENV'))())
+        walk(debug.getmetatable(''))
         return table.concat(names, ' ')
         """;
 
@@ -61,59 +55,130 @@ public sealed class ScriptFunctionTests
         "holes(), 1, 1",
     ];
 
-    private static readonly string[] Operators =
-    [
-        "x + x",
-        "x / x",
-        "x // x",
-        "x % x",
-        "x * x",
-        "x ^ x",
-        "x - x",
-        "-x",
-        "x < x",
-        "x == zeros",
-        "({})[x]",
-    ];
+    private static readonly string[] Operators = ["x + x", "x % x", "-x", "x < x", "x == zeros", "({})[x]"];
 
-    [Fact]
-    public void Each_function_that_a_script_can_reach_is_reviewed() =>
-        Assert.Equal(Reviewed.Split().Order(), FindFunctions().Order());
+    private readonly CommandEvaluator _evaluator = new();
 
-    [Fact, Trait("Category", "long")]
-    public async Task Each_function_ends_with_hostile_arguments()
+    [Theory]
+    [InlineData("math.max('3', 2.5), math.min('10', '9'), math.mod(7, 3), math.pow(2, 10)", "3 9 1 1024")]
+    [InlineData("'9223372036854775807' + 1, '10' / 2, -'2', tonumber('5.0')", "9.2233720368548e+18 5 -2 5")]
+    [InlineData("tonumber('inf'), tonumber('-inf'), tonumber('z', 36), tonumber('x')", "inf -inf 35 nil")]
+    [InlineData("('hello'):sub(1.5, 3.7), ('a'):rep(2.5), table.maxn({[10] = 1})", "hel aa 10")]
+    [InlineData("('%d%% %5.2f %s'):format(7 / 2, 1.5, 10 / 2), table.concat({4 / 2, 'x'})", "3%  1.50 5 2x")]
+    [InlineData("('a'):rep(60):gsub('^', 'x:y:', 1):sub(1, 5):match('([^:]+):([^:]+):([^:]+)')", "x y a")]
+    [InlineData("('id 0a1b2c3d-11'):find('(' .. ('%x'):rep(8) .. ')%-()%d+$')", "4 14 0a1b2c3d 13")]
+    [InlineData("('f(a(b)) aa'):match('(%b()).-%f[%a](.)%2')", "(a(b)) a")]
+    [InlineData("('abc'):gsub('', '-')", "-a-b-c- 4")]
+    [InlineData("(('a b'):gsub('%a', {a = 1})), ('ab'):gsub('%w', '%0%1%%', 1)", "1 b aa%b 1")]
+    [InlineData("#(('x'):rep(1e3):rep(3e3) .. ':'):match('^[^:]+'), ('x'):rep(1e6):find('%s+')", "3000000 nil")]
+    [InlineData(
+        "bit.tobit(2^32 + 5), bit.lshift(1, 31), bit.arshift(-256, 4), bit.tohex(-1, -4)",
+        "5 -2147483648 -16 FFFF"
+    )]
+    [InlineData("struct.unpack('>bBc0sd', struct.pack('>bBc0sd', 255, 3, 'abc', 'x', 7))", "-1 abc x 7 16")]
+    [InlineData("cmsgpack.unpack(cmsgpack.pack(-33, 2^32, 0.1, false, nil, 'a'))", "-33 4294967296 0.1 false nil a")]
+    [InlineData(@"cmsgpack.unpack('\x81\xa1t\xcb\x42\x78\xbc\xfe\x56\x80\0\0').t .. ''", "1700000000000")]
+    [InlineData(@"cmsgpack.pack({b = {}, a = 200}) == '\x82\xa1a\xcc\xc8\xa1b\x90'", "true")]
+    [InlineData(
+        """cjson.encode(cjson.decode('{"b":{},"a":[null,1.0,0.5,1234567890123456789,"\\u0041/\\n"]}'))""",
+        """{"a":[null,1,0.5,1234567890123456789,"A\/\n"],"b":{}}"""
+    )]
+    [InlineData(@"cjson.decode(cjson.encode('\255\0""')) == '\255\0""', (pcall(cjson.decode, '[1] x'))", "true false")]
+    [InlineData("setmetatable({}, {__index = {a = 1}}).a, loadstring('return 2')()", "1 2")]
+    [InlineData("xpcall(function() error('a', 0) end, function(e) return e .. 'b' end)", "false ab")]
+    [InlineData("#('x'):rep(3 << 20), #(''):rep(1e15)", "3145728 0")] // as large as the places for 131,072 keys
+    public void An_expression_returns(string expression, string expected)
     {
-        IEnumerable<string> calls = FindFunctions()
-            .Where(static name => !name.StartsWith("__", StringComparison.Ordinal))
-            .SelectMany(static name => Arguments.Select(arguments => $"{name}({arguments})"));
-        IEnumerable<string> loops = Operators.Select(static one =>
-            $"local x = number while true do local y = {one} end"
+        string reply = Run(
+            $$"""
+            local function show(...)
+              local texts = {}
+              for i = 1, select('#', ...) do texts[i] = tostring((select(i, ...))) end
+              return {ok = table.concat(texts, ' ')}
+            end
+            return show({{expression}})
+            """
         );
 
-        foreach (string code in calls.Concat(loops))
-        {
-            string reply = await RunAsync($"{Values} {code}");
-            Assert.DoesNotContain("Error compiling", reply, StringComparison.Ordinal);
-        }
+        Assert.Equal($"+{expected}\r\n", reply);
     }
 
     [Theory]
-    [InlineData("return #math.max(unpack(many(zeros)))")]
-    [InlineData("return #math.min(unpack(many(zeros)))")]
-    [InlineData("return #string.char(unpack(many(number)))")]
-    [InlineData("return #('%d'):rep(3e4):format(unpack(many(number)))")]
-    public Task A_function_does_not_read_one_long_string_many_times(string code) =>
-        ReturnsAsync($"{Values} {code}", "the arguments of a function come to more than 16 MiB");
+    [InlineData("rawset(_G, 'x', 1)", "return tostring(pcall(function() return x end))", "false")]
+    [InlineData("rawset(string, 'len', 1)", "return type(string.len)", "function")]
+    [InlineData("getmetatable('').__index.len = 1", "return type(('').len)", "function")]
+    [InlineData("table.insert(redis, 1)", "return type(redis[1])", "nil")]
+    [InlineData("cjson.encode_max_depth(1)", "return cjson.encode({{1}})", "[[1]]")]
+    [InlineData("redis.setresp(3)", "return false", "$-1")]
+    [InlineData("local t = type(1) _ENV = nil return t", "local t = type(1) _ENV = nil return t", "number")]
+    public void A_script_cannot_change_what_the_next_one_sees(string first, string next, string expected)
+    {
+        Run(first);
+
+        Assert.Contains(expected, Run(next), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_script_cannot_catch_a_failure_of_the_store()
+    {
+        Assert.Throws<StoreFailedException>(() => Run("while true do pcall(redis.pcall, 'get', 'k') end"));
+
+        Assert.Equal(":1\r\n", Run("return 1"));
+    }
+
+    [Fact]
+    public void Chance_comes_from_the_key_space()
+    {
+        const string Script = "return math.random(1e9)";
+
+        Assert.Equal(Run(Script, seed: 1), Run(Script, seed: 1));
+        Assert.NotEqual(Run(Script, seed: 1), Run(Script, seed: 2));
+    }
+
+    [Fact]
+    public void Compiled_scripts_are_dropped_beyond_a_limit()
+    {
+        string large = $"return #'{new string('x', 250_000)}'";
+        Run(large);
+        Assert.True(_evaluator.Lua.HasCompiled(ScriptStore.DigestOf(Encoding.UTF8.GetBytes(large))));
+
+        for (int i = 0; i < 150; i++)
+        {
+            Assert.Equal($":{250_000 + i}\r\n", Run($"{large} + {i}"));
+        }
+
+        Assert.False(_evaluator.Lua.HasCompiled(ScriptStore.DigestOf(Encoding.UTF8.GetBytes(large))));
+    }
+
+    [Fact]
+    public void The_garbage_collector_can_drop_an_interpreter()
+    {
+        WeakReference sandbox = UseOnce();
+
+        GC.Collect();
+        GC.WaitForPendingFinalizers();
+
+        Assert.False(sandbox.IsAlive);
+
+        [MethodImpl(MethodImplOptions.NoInlining)]
+        static WeakReference UseOnce()
+        {
+            var tests = new ScriptFunctionTests();
+            tests.Run("return redis.sha1hex('')");
+            return new WeakReference(tests._evaluator.Lua);
+        }
+    }
 
     // These keys collide only when the table grows. That is a single instruction, and it is quadratic.
     [Fact]
-    public Task A_table_does_not_grow_to_a_size_at_which_colliding_keys_take_long() =>
-        ReturnsAsync(
-            "local t = {} for i = 1, (1 << 17) + 1 do t[i * ((1 << 18) - 1)] = 1 end",
-            "a table has more than 32768 keys"
+    public void A_table_does_not_grow_to_a_size_at_which_colliding_keys_take_long() =>
+        Assert.Contains(
+            "a table has more than 32768 keys",
+            Run("local t = {} for i = 1, (1 << 17) + 1 do t[i * ((1 << 18) - 1)] = 1 end"),
+            StringComparison.Ordinal
         );
 
-    // The table is nearly full, so it is rebuilt for every few elements that move. No other check comes in between.
+    // The table is nearly full, so it is rebuilt for every few elements that move. No hook runs in between.
     [Fact]
     public async Task A_function_that_rebuilds_a_table_again_and_again_is_stopped()
     {
@@ -125,51 +190,77 @@ public sealed class ScriptFunctionTests
             table.insert(t, 1, 1)
             """;
 
-        Assert.Contains("runs for more than 200 ms", await RunAsync(Script), StringComparison.Ordinal);
+        Assert.Contains("runs for more than 200 ms", await RunInTimeAsync(Script), StringComparison.Ordinal);
     }
 
-    [Theory]
-    [InlineData("return #('x'):rep(3 << 20)", ":3145728")] // as large as the places for 131,072 keys
-    [InlineData("local t = {} for i = 1, 4e4 do t[i] = i end return #t", ":40000")]
-    [InlineData("return (('a b'):gsub('%a', {a = 1}))", "$3\r\n1 b")]
-    [InlineData("return math.floor({})", "-ERR user_script:1: bad argument #1 to 'floor'")]
-    [InlineData("return ('x'):rep(200):find('^%bx%%%*%bx%%%*y')", "this pattern could take too long")]
-    public Task A_script_returns(string script, string expected) => ReturnsAsync(script, expected);
-
-    // A busy machine may reach the time first.
-    private static Task ReturnsAsync(string script, string expected)
-    {
-        string reply = "";
-        return Eventually.TrueAsync(
-            async () =>
-            {
-                reply = await RunAsync(script);
-                return reply.Contains(expected, StringComparison.Ordinal);
-            },
-            () => reply
+    [Fact]
+    public void Each_function_of_C_that_a_script_can_reach_is_reviewed() =>
+        Assert.Equal(
+            ReviewedNatives.Split().Order(),
+            FindFunctions().Where(static name => name[0] == '=').Select(static name => name[1..]).Order()
         );
+
+    [Fact, Trait("Category", "long")]
+    public async Task Each_function_ends_with_hostile_arguments()
+    {
+        IEnumerable<string> calls = FindFunctions()
+            .Where(static name => !name.StartsWith("__", StringComparison.Ordinal))
+            .SelectMany(static name => Arguments.Select(arguments => $"{name.TrimStart('=')}({arguments})"));
+        IEnumerable<string> loops = Operators.Select(static one =>
+            $"local x = number while true do local y = {one} end"
+        );
+
+        foreach (string code in calls.Concat(loops))
+        {
+            string reply = await RunInTimeAsync($"{Values} {code}");
+            Assert.DoesNotContain("Error compiling", reply, StringComparison.Ordinal);
+            Assert.False(reply.Contains("internal error", StringComparison.Ordinal), $"{code}: {reply}");
+        }
     }
 
     private static string[] FindFunctions()
     {
-        using var sandbox = new StreamReader(typeof(LuaSandbox).Assembly.GetManifestResourceStream("sandbox.lua")!);
         using var lua = new Lua();
-        lua.LoadString(Walk);
-        lua.PushString(sandbox.ReadToEnd());
-        Assert.True(lua.PCall(1, 1, 0) == LuaStatus.OK, lua.ToString(-1));
+        foreach (string name in LuaSandbox.Files)
+        {
+            using var file = new StreamReader(typeof(LuaSandbox).Assembly.GetManifestResourceStream($"{name}.lua")!);
+            Assert.False(lua.DoString(file.ReadToEnd()));
+            lua.SetTop(1);
+            lua.SetGlobal(name);
+        }
+
+        Assert.False(lua.DoString(Walk), lua.ToString(-1));
         return lua.ToString(-1).Split();
     }
 
-    private static async Task<string> RunAsync(string script)
+    // By default, the clock stands still.
+    private string Run(string script, int seed = 0, TimeProvider? time = null)
     {
-        var command = new Command(["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), "0"u8.ToArray()], []);
-        Task<byte[]> run = LuaThreads.RunAsync(lua =>
+        byte[][] arguments = ["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), "0"u8.ToArray()];
+        var command = new Command(arguments, [], Scope: new ScriptScope(0, ""));
+        Dictionary<string, KeyState> emptyLists = new()
         {
-            lua.StartClock();
-            return CommandEvaluator.Evaluate(command, new KeySpace([], default, Command.MaxBytes), lua);
-        });
+            [InternalKeys.ScriptPrefix + "recent"] = default,
+            [InternalKeys.ScriptPrefix + "loaded"] = default,
+        };
+        var keys = new KeySpace(emptyLists, default, time ?? new TestTime(), new Random(seed))
+        {
+            Store = DispatchProxy.Create<IStore, FailingStore>(),
+        };
+        return Encoding.Latin1.GetString(_evaluator.Evaluate(command, keys));
+    }
+
+    private async Task<string> RunInTimeAsync(string script)
+    {
+        Task<string> run = Task.Run(() => Run(script, time: TimeProvider.System));
         await ((Task)run).WaitAsync(Eventually.Timeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Assert.True(run.IsCompleted, $"this script does not end: {script}");
-        return Encoding.Latin1.GetString(await run);
+        return await run;
+    }
+
+    public class FailingStore : DispatchProxy
+    {
+        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) =>
+            throw new StoreFailedException("the disk is broken");
     }
 }

@@ -1,15 +1,15 @@
+using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Scripts;
-using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
-using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Server.Tests.Redis;
 
-/// <summary>What scripts see, how they end at their limits, and that each takes effect once and as a whole.</summary>
+/// <summary>The calls and replies of scripts, their limits, and how they are stored.</summary>
 public sealed class ScriptTests
 {
     private const string Count =
@@ -20,68 +20,54 @@ public sealed class ScriptTests
         "return {1, 2.9, -2.9, 'a', true, false, {ok='fine'}, {{}}, nil, 3}",
         "[:1 :2 :-2 a :1 $-1 +fine [[]]]"
     )]
+    [InlineData("return {{map = {a = 1}}, {set = {b = true}}, {double = 1.5}}", "[[a :1] [b] 1.5]")]
     [InlineData("return {tostring(10 / 2), math.floor(7 / 2) .. '', ARGV[1] + 1, unpack(KEYS)}", "[5 3 :8 k]")]
-    [InlineData("redis.call('set', KEYS[1], 2^40); return redis.call('get', KEYS[1])", "1099511627776")]
-    [InlineData("return {('a:12'):match('^(%a+):(%d+)$')}", "[a 12]")]
-    [InlineData("local t = {3, 1, 2}; table.sort(t); table.insert(t, 4); return table.concat(t, ',')", "1,2,3,4")]
+    [InlineData("redis.call('set', 'other', 2^40); return redis.call('get', 'other')", "1099511627776")]
+    [InlineData(
+        "redis.setresp(3) redis.call('zadd', 'z', 2, 'm') redis.call('hset', 'h', 'f', 'v') "
+            + "return {redis.call('zscore', 'z', 'm').double, redis.call('hgetall', 'h').map.f, type(redis.call('get', 'k'))}",
+        "[:2 v nil]"
+    )]
     [InlineData(
         "return {pcall(redis.call, 'incrby', KEYS[1], 'x')}",
         "[$-1 ERR value is not an integer or out of range]"
     )]
     [InlineData("return redis.error_reply('MY a\\r\\nb')", "-MY a  b")]
     [InlineData("return redis.sha1hex('')", "da39a3ee5e6b4b0d3255bfef95601890afd80709")]
-    [InlineData("return ('%d%% %5.2f %s %s'):format(7 / 2, 1.5, 10 / 2, ('a'):rep(2.5))", "3%  1.50 5 aa")]
-    [InlineData("return #redis.call('time')", ":2")]
-    [InlineData("return redis.call('get', 'other')", "-ERR a script may use only the keys that it gets in KEYS")]
-    [InlineData("return redis.call('copy', KEYS[1], KEYS[1], 'db', 1)", "-ERR This Redis command is not allowed")]
+    [InlineData("return {#redis.call('time'), redis.call('ping'), redis.call('echo', 1)}", "[:2 +PONG 1]")]
     [InlineData("return redis.call('eval', 'return 1', 0)", "-ERR This Redis command is not allowed")]
-    [InlineData("return redis.call('\\3', '')", "-ERR Unknown Redis command")]
+    [InlineData("return redis.call('watch', 'k')", "-ERR This Redis command is not allowed")]
+    [InlineData("return redis.call('\\2', '')", "-ERR Unknown Redis command")]
+    [InlineData("#!lua flags=no-writes\nreturn redis.call('del', 'k')", "-ERR Write commands are not allowed")]
     [InlineData(
         "return os.getenv('HOME')",
         "-ERR user_script:1: Script attempted to access nonexistent global variable 'os'"
     )]
-    [InlineData("string.rep = nil", "-ERR user_script:1: Attempt to modify a readonly table")]
-    [InlineData("x = 1", "-ERR user_script:1: Attempt to modify a readonly table")]
+    [InlineData("x = 1", "-ERR user_script:1: Attempt to modify a readonly table script: ")]
     [InlineData("\u001bLua", "-ERR Error compiling script")]
-    [InlineData("return #(''):rep(1e15)", ":0")]
     public async Task A_script_returns(string script, string expected)
     {
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
-        Assert.StartsWith(expected, await client.AskAsync(Eval(script, "1 k 7")), StringComparison.Ordinal);
+        Assert.StartsWith(expected, await AskInTimeAsync(client, Eval(script, "1 k 7")), StringComparison.Ordinal);
     }
 
     [Fact]
     public async Task Hostile_scripts_end_with_their_reason_and_change_nothing()
     {
         await using TestServer server = await TestServer.StartAsync();
-        using Wire other = await server.ConnectAsync();
+        using Wire client = await server.ConnectAsync();
 
-        await Task.WhenAll(
-            HostileScripts.All.Select(
-                async (hostile, i) =>
-                {
-                    using Wire client = await server.ConnectAsync();
-                    string reply = "-LOADING";
-                    await Eventually.TrueAsync(async () =>
-                        !(reply = await client.AskAsync(Eval(hostile.Script, $"1 k{i}"))).StartsWith(
-                            "-LOADING",
-                            StringComparison.Ordinal
-                        )
-                    );
-                    Assert.True(
-                        reply.Contains(hostile.Reason, StringComparison.Ordinal),
-                        $"{hostile.Script}: {reply[..Math.Min(200, reply.Length)]}"
-                    );
-                }
-            )
-        );
+        foreach ((string script, string reason) in HostileScripts.All)
+        {
+            string reply = await client.AskAsync(Eval(script, "1 k"));
+            Assert.True(reply.Contains(reason, StringComparison.Ordinal), $"{script}: {reply}");
+            Assert.DoesNotContain("internal error", reply, StringComparison.Ordinal);
+        }
 
-        Assert.All(await server.KeysAsync(), static key =>
-            Assert.StartsWith(ScriptStore.Prefix, key, StringComparison.Ordinal)
-        );
-        Assert.Equal(":1", await other.AskAsync(Eval(Count, "1 n")));
+        Assert.Empty(await server.KeysAsync());
+        Assert.Equal(":1", await client.AskAsync(Eval(Count, "1 n")));
     }
 
     [Fact]
@@ -99,33 +85,26 @@ public sealed class ScriptTests
         ]);
 
         Assert.StartsWith("-EXECABORT", replies[^2], StringComparison.Ordinal);
+        Assert.EndsWith("200 ms", replies[^2], StringComparison.Ordinal);
         Assert.Equal("$-1", replies[^1]);
     }
 
     [Fact]
-    public async Task As_in_Redis_the_writes_before_an_error_stay()
+    public async Task A_script_that_fails_keeps_its_writes_and_stays_stored()
     {
+        const string Script = "redis.call('incr', 'a'); error('no')";
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
-        Assert.Equal(
-            "1",
-            (await client.SendAsync(Eval("redis.call('set', KEYS[1], 1); error('no')", "1 a"), "GET a"))[1]
-        );
+        string[] replies = await client.SendAsync(Eval(Script, "0"), $"EVALSHA {DigestOf(Script)} 0", "GET a");
+
+        Assert.Equal("2", replies[^1]);
     }
 
     [Fact]
-    public async Task Scripts_and_commands_on_a_hot_key_count_each_once_and_share_commits()
+    public async Task Scripts_and_commands_on_a_hot_key_count_each_once()
     {
-        int commits = 0;
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
-        {
-            OnWrite = async run =>
-            {
-                Interlocked.Add(ref commits, IsCommit(run) ? 1 : 0);
-                return await node.WriteAsync(run);
-            },
-        });
+        await using TestServer server = await TestServer.StartAsync();
 
         string[][] replies = await Task.WhenAll(
             Enumerable
@@ -141,64 +120,26 @@ public sealed class ScriptTests
             Enumerable.Range(1, 1000).Select(static n => $":{n}").Order(),
             replies.SelectMany(static some => some).Order()
         );
-        Assert.InRange(commits, 1, 200);
     }
 
-    [Theory]
-    [InlineData("SET a 5", ":6")]
-    [InlineData("DEL a", ":1")]
-    [InlineData("TTL a", ":1")] // it only expires
-    public async Task A_script_is_repeated_if_its_key_changes_before_the_commit(string change, string expected)
+    [Fact]
+    public async Task A_script_whose_answer_is_lost_takes_effect_once()
     {
-        Func<Task>? beforeCommit = null;
+        int attempts = 0;
         await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
         {
             OnWrite = async run =>
             {
-                await (
-                    IsCommit(run)
-                        ? Interlocked.Exchange(ref beforeCommit, null)?.Invoke() ?? Task.CompletedTask
-                        : Task.CompletedTask
-                );
-                return await node.WriteAsync(run);
+                WriteResult result = await node.WriteAsync(run);
+                attempts++;
+                return attempts == 1 ? new WriteResult(WriteOutcome.Unknown, default, "", "lost") : result;
             },
-        });
-        using Wire client = await server.ConnectAsync(),
-            other = await server.ConnectAsync();
-        await client.AskAsync(Eval(Count, "1 warm"));
-        beforeCommit = () =>
-            Eventually.TrueAsync(async () =>
-                await other.AskAsync(change) is var reply && (change != "TTL a" || reply == ":-2")
-            );
-
-        string[] replies = await client.SendAsync(
-            $"SET a 1 PX {(change == "TTL a" ? 1000 : 100_000)}",
-            Eval(Count, "1 a")
-        );
-
-        Assert.Equal(expected, replies[1]);
-        Assert.InRange(
-            server.Services.GetRequiredService<Backend>().ScriptRunner.Repeats,
-            change == "TTL a" ? 0 : 1,
-            1
-        ); // it may expire before the load
-    }
-
-    [Fact]
-    public async Task A_commit_whose_answer_is_lost_takes_effect_once()
-    {
-        int commits = 0;
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
-        {
-            OnWrite = async run =>
-                await node.WriteAsync(run) is var result && IsCommit(run) && commits++ == 0
-                    ? new WriteResult(WriteOutcome.Unknown, default, "", "lost")
-                    : result,
         });
         using Wire client = await server.ConnectAsync();
 
-        Assert.Equal([":1", "1"], await client.SendAsync(Eval(Count, "1 a"), "GET a"));
-        Assert.Equal(2, commits);
+        Assert.Equal(":1", await client.AskAsync(Eval(Count, "1 a")));
+        Assert.Equal(2, attempts);
+        Assert.Equal("1", await client.AskAsync("GET a"));
     }
 
     [Fact]
@@ -206,7 +147,7 @@ public sealed class ScriptTests
     {
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
-        string byDigest = $"EVALSHA {ScriptStore.DigestOf("return(7)"u8.ToArray())} 0";
+        string byDigest = $"EVALSHA {DigestOf("return(7)")} 0";
 
         Assert.Equal(
             $"[-{Errors.NoScript} :7 :7]",
@@ -215,73 +156,110 @@ public sealed class ScriptTests
     }
 
     [Fact]
-    public async Task Large_keys_fail_only_the_script_that_names_them()
-    {
-        await using TestServer server = await TestServer.StartAsync();
-        using Wire client = await server.ConnectAsync();
-        await client.SendAsync($"SETRANGE a {3 << 20} x", $"SETRANGE b {3 << 20} x");
-        const string Length = "return redis.call('strlen', KEYS[1])";
-
-        string[] replies = await client.SendAsync(
-            Eval(Length, "1 a"),
-            Eval(Length, "1 b"),
-            Eval(Length, "2 a b"),
-            Eval(Length, "1 c")
-        );
-
-        Assert.Equal([$":{(3 << 20) + 1}", $":{(3 << 20) + 1}", $"-{Errors.TooLarge}", ":0"], replies);
-    }
-
-    [Fact]
     public async Task Scripts_are_stored_apart_from_the_keys_until_they_are_flushed()
     {
         const string Digest = "b534286061d4b9e4026607613b95c06c06015ae8";
         await using TestServer server = await TestServer.StartAsync(allowsFlush: true);
         using Wire client = await server.ConnectAsync();
-        string run = $"EVALSHA {Digest.ToUpperInvariant()} 0",
-            missing = $"-{Errors.NoScript}";
+        string run = $"EVALSHA {Digest.ToUpperInvariant()} 0";
 
         Assert.Equal(
-            [
-                missing,
-                Digest,
-                "loaded",
-                ":0",
-                "+OK",
-                "[:1 :0]",
-                "+OK",
-                "+QUEUED",
-                "[loaded]",
-                "+OK",
-                missing,
-                "loaded",
-                "loaded",
-            ],
+            [Digest, "loaded", ":0", "+OK", "[:1 :0]", "+OK", $"-{Errors.NoScript}"],
             await client.SendAsync(
-                run,
                 $"SCRIPT LOAD {Wire.Quote("return 'loaded'")}",
                 run,
                 "DBSIZE",
                 "FLUSHALL",
                 $"SCRIPT EXISTS {Digest} x",
-                "MULTI",
-                run,
-                "EXEC",
                 "SCRIPT FLUSH",
-                run,
-                Eval("return 'loaded'", "0"),
                 run
             )
         );
-
-        // An HTTP client can store any value under the key.
-        await server.Node.WriteAsync(
-            Transaction.Of(new Write(ScriptStore.Prefix + Digest, "return 'other'"u8.ToArray(), null))
-        );
-        Assert.Equal(missing, await client.AskAsync(run));
     }
 
-    private static string Eval(string script, string arguments) => $"EVAL {Wire.Quote(script)} {arguments}";
+    [Fact]
+    public async Task Only_unused_scripts_of_EVAL_are_dropped()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await client.SendAsync("EVAL --unused 0", "EVAL --used 0", "EVAL --loaded 0", "SCRIPT LOAD --loaded");
 
-    private static bool IsCommit(Transaction run) => run.Commands is [{ Arguments: [[3], _] }];
+        foreach (int[] numbers in Enumerable.Range(0, 2 * ScriptStore.MaxRecentScripts).Chunk(100))
+        {
+            await client.SendAsync([.. numbers.Select(static i => $"EVAL --{i} 0"), $"EVALSHA {DigestOf("--used")} 0"]);
+        }
+
+        Assert.Equal(
+            "[:0 :1 :1]",
+            await client.AskAsync($"SCRIPT EXISTS {DigestOf("--unused")} {DigestOf("--used")} {DigestOf("--loaded")}")
+        );
+    }
+
+    [Fact]
+    public async Task KEYS_and_SCAN_see_the_stored_keys_and_the_changes_of_the_script()
+    {
+        const string Script = """
+            redis.call('del', 'k1')
+            redis.call('mset', 'k\0', 1, 'new', 1)
+            redis.call('select', 1)
+            redis.call('set', 'k', 1)
+            redis.call('select', 0)
+            local cursor, count, pages = '0', 0, 0
+            repeat
+              local page = redis.call('scan', cursor, 'match', 'k*')
+              cursor, count, pages = page[1], count + #page[2], pages + 1
+            until cursor == '0'
+            return {count, pages, #redis.call('keys', '*')}
+            """;
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await client.AskAsync($"MSET {string.Join(' ', Enumerable.Range(0, 2500).Select(static i => $"k{i} 1"))}");
+
+        Assert.Equal("[:2500 :2 :2501]", await AskInTimeAsync(client, Eval(Script, "0")));
+    }
+
+    [Theory]
+    [InlineData("return redis.call('set', 'own/a', 1)", "-OOM")]
+    [InlineData("redis.call('del', 'own/a') return redis.call('set', 'own/a', 1)", "+OK")]
+    [InlineData("#!lua flags=allow-oom\nreturn redis.call('set', 'own/a', 1)", "+OK")]
+    [InlineData("return redis.call('get', 'other')", "-NOPERM")]
+    [InlineData("redis.call('select', 1) return redis.call('get', 'own/a')", "-NOPERM")]
+    [InlineData("return redis.call('keys', '*')", "*1\r\n$5\r\nown/a")]
+    public void A_script_with_a_prefix_in_a_full_store_returns(string script, string expected)
+    {
+        var store = new MemoryStore(Guid.NewGuid(), new TestTime());
+        var keys = new KeySpace([], default, new TestTime(), new Random(0))
+        {
+            Store = store,
+            IsRedisQuotaReached = true,
+        };
+        keys.BeginStep();
+        keys.Put("own/a", [1]);
+        keys.Put("other", [1]);
+
+        Assert.StartsWith(expected, Evaluate(keys, "EVAL", script, "0"), StringComparison.Ordinal);
+        Assert.StartsWith("-NOPERM", Evaluate(keys, "SCRIPT", "FLUSH"), StringComparison.Ordinal);
+    }
+
+    // A busy machine may reach the limit of time, which changes nothing.
+    private static async Task<string> AskInTimeAsync(Wire client, string command)
+    {
+        string reply = "";
+        await Eventually.TrueAsync(async () =>
+        {
+            reply = await client.AskAsync(command);
+            return !reply.EndsWith("more than 200 ms", StringComparison.Ordinal);
+        });
+        return reply;
+    }
+
+    private static string Evaluate(KeySpace keys, params string[] arguments)
+    {
+        var command = new Command([.. arguments.Select(Encoding.UTF8.GetBytes)], [], Scope: new ScriptScope(0, "own/"));
+        return Encoding.UTF8.GetString(new CommandEvaluator().Evaluate(command, keys));
+    }
+
+    private static string DigestOf(string script) => ScriptStore.DigestOf(Encoding.UTF8.GetBytes(script));
+
+    private static string Eval(string script, string arguments) => $"EVAL {Wire.Quote(script)} {arguments}";
 }

@@ -2,150 +2,140 @@ using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Protocol;
-using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Server.Redis.Scripts;
 
 /// <summary>
-/// The scripts of the cluster. Each is a key that is named by its digest, so every node knows it, and reads its copy.
-/// Thread-safe.
+/// The scripts of the cluster, as internal rows: one for each source, and two lists. A list has the digest and the size
+/// of each of its scripts, the oldest first. A script is in one of the lists.
 /// </summary>
-internal sealed class ScriptStore(Backend backend)
+internal readonly struct ScriptStore(KeySpace keys)
 {
-    /// <summary>The prefix of the keys. No database has them.</summary>
-    public const string Prefix = Databases.Reserved + "scripts/";
+    /// <summary>The number of scripts of EVAL that are kept. Some programs make a new script for each call.</summary>
+    public const int MaxRecentScripts = 500;
 
-    // A script of EVAL expires, because some programs make a new one for each call.
-    private static readonly byte[][] Expiry = ["EX"u8.ToArray(), "3600"u8.ToArray(), "NX"u8.ToArray()];
+    /// <summary>The number of scripts of SCRIPT LOAD. Only SCRIPT FLUSH removes them.</summary>
+    public const int MaxLoadedScripts = 2000;
+
+    /// <summary>The sources of one list, in bytes.</summary>
+    public const int MaxListedBytes = 16 << 20;
+
+    private const string Recent = InternalKeys.ScriptPrefix + "recent";
+    private const string Loaded = InternalKeys.ScriptPrefix + "loaded";
+    private const int DigestBytes = SHA1.HashSizeInBytes;
+    private const int ItemBytes = DigestBytes + sizeof(int);
 
     /// <summary>Returns the name of a script: its SHA-1 in hex.</summary>
     [SuppressMessage("Security", "CA5350", Justification = "The protocol prescribes it.")]
     public static string DigestOf(byte[] source) => Convert.ToHexStringLower(SHA1.HashData(source));
 
-    /// <summary>Returns the script with a digest, or the error.</summary>
-    public async ValueTask<(byte[]? Source, string? Error)> FindAsync(byte[] digest, long began)
+    /// <summary>Returns whether a script is stored. The digest is in lower case.</summary>
+    public bool Contains(string digest) => Find(Read(Loaded), digest) >= 0 || Find(Read(Recent), digest) >= 0;
+
+    /// <summary>Returns the source of a script that is stored.</summary>
+    public byte[]? SourceOf(string digest) => keys.ValueOf(KeyOf(digest));
+
+    /// <summary>Returns whether a script is stored, and keeps it from being dropped soon.</summary>
+    public bool TryUse(string digest)
     {
-        string name = NameOf(digest);
-        if (name.Length != 2 * SHA1.HashSizeInBytes || !name.All(char.IsAsciiHexDigit))
+        byte[] recent = Read(Recent);
+        int at = Find(recent, digest);
+        if (at < 0)
         {
-            return (null, Errors.NoScript);
+            return Find(Read(Loaded), digest) >= 0;
         }
 
-        // The copy of a miss may be older than a SCRIPT LOAD at another node.
-        ReadResult read = await backend.GetAsync(Prefix + name, isStrong: false, began);
-        read = read.Entry?.Value is null ? await backend.GetAsync(Prefix + name, isStrong: true, began) : read;
-        return !MultiGetResult.IsKnown(read) ? (null, Errors.NothingDone(read.Detail))
-            : read.Entry?.Value is { Length: <= LuaSandbox.MaxSourceBytes } source && DigestOf(source) == name
-                ? (source, null)
-            : (null, Errors.NoScript);
+        // Only a script in the older half moves, so most calls write nothing.
+        ReadOnlySpan<byte> newer = recent.AsSpan(at + ItemBytes);
+        if (!Fits(newer, MaxRecentScripts / 2, MaxListedBytes / 2))
+        {
+            keys.Put(Recent, [.. recent.AsSpan(0, at), .. newer, .. recent.AsSpan(at, ItemBytes)]);
+        }
+
+        return true;
     }
 
-    /// <summary>Stores a script that compiles, unless it is stored. Returns the error, or null.</summary>
-    /// <param name="source">The script.</param>
-    /// <param name="expires">Whether it came with EVAL, and not with SCRIPT LOAD.</param>
-    /// <param name="began">The timestamp at which the client's command began.</param>
-    public async ValueTask<string?> AddAsync(byte[] source, bool expires, long began)
+    /// <summary>Stores a new script of EVAL, and drops the oldest ones beyond the limits.</summary>
+    public void AddRecent(string digest, byte[] source)
     {
-        string key = Prefix + DigestOf(source);
-        if (
-            (await backend.GetAsync(key, isStrong: !expires, began)).Entry is { Value: { } stored } entry
-            && (expires || (entry.ExpiresAt is null && stored.AsSpan().SequenceEqual(source)))
-        )
+        byte[] recent = Append(Recent, digest, source);
+        while (!Fits(recent, MaxRecentScripts, MaxListedBytes))
         {
-            return null;
+            DeleteSource(recent);
+            recent = recent[ItemBytes..];
         }
 
-        if (await backend.ScriptRunner.CompileAsync(source, began) is { } error)
-        {
-            return error;
-        }
-
-        var set = new Command(["SET"u8.ToArray(), [], source, .. expires ? Expiry : []], [key]);
-        RunOutcome outcome = await backend.Runs.SendAsync([set], mayWrite: true, began: began);
-        return outcome.Error ?? Errors.TextOf(outcome.Result!.Replies[0]);
+        keys.Put(Recent, recent);
     }
 
-    /// <summary>Executes SCRIPT LOAD and SCRIPT EXISTS. Writes the reply, or returns the error.</summary>
-    public async Task<string?> ExecuteAsync(byte[][] arguments, RespWriter reply)
+    /// <summary>Stores a script of SCRIPT LOAD, unless it was loaded before.</summary>
+    public void Load(string digest, byte[] source)
     {
-        long began = backend.Time.GetTimestamp();
-        switch (Call.Option(arguments[1]), arguments.Length)
+        if (Find(Read(Loaded), digest) >= 0)
         {
-            case ("LOAD", 3):
-                if (await AddAsync(arguments[2], expires: false, began) is { } error)
-                {
-                    return error;
-                }
+            return;
+        }
 
-                reply.Bulk(DigestOf(arguments[2]));
-                return null;
-            case ("EXISTS", > 2 and <= 2 + Pipeline.MaxCommandsAtOnce):
-                string?[] errors = await Task.WhenAll(
-                    arguments[2..].Select(async digest => (await FindAsync(digest, began)).Error)
-                );
-                if (Array.Find(errors, static error => error is not (null or Errors.NoScript)) is { } failure)
-                {
-                    return failure;
-                }
+        byte[] loaded = Append(Loaded, digest, source);
+        Call.Require(
+            Fits(loaded, MaxLoadedScripts, MaxListedBytes),
+            $"ERR the limit of {MaxLoadedScripts} loaded scripts or {MaxListedBytes >> 20} MiB is reached; use SCRIPT FLUSH"
+        );
+        keys.Put(Loaded, loaded);
 
-                reply.Array(errors.Length);
-                Array.ForEach(errors, error => reply.Integer(error is null));
-                return null;
-            default:
-                return Errors.UnknownSubcommand(arguments);
+        byte[] recent = Read(Recent);
+        int at = Find(recent, digest);
+        if (at >= 0)
+        {
+            keys.Put(Recent, [.. recent.AsSpan(0, at), .. recent.AsSpan(at + ItemBytes)]);
         }
     }
 
-    /// <summary>
-    /// Returns a command or a transaction with EVAL in the place of EVALSHA, and stores the scripts of EVAL.
-    /// </summary>
-    public ValueTask<Command> ResolveAsync(Command command, long began) => ResolveAsync(command, began, found: []);
-
-    private static string NameOf(byte[] digest) => Errors.ToShortText(digest).ToLowerInvariant();
-
-    // Each digest is looked up once. Otherwise one transaction could read and hash a script 29,000 times.
-    private async ValueTask<Command> ResolveAsync(
-        Command command,
-        long began,
-        Dictionary<string, (byte[]?, string?)> found
-    )
+    /// <summary>Deletes all scripts.</summary>
+    public void Flush()
     {
-        if (command.Parts is { } parts)
+        foreach (string list in (string[])[Recent, Loaded])
         {
-            var resolved = new List<Command>(parts.Length);
-            foreach (Command part in parts)
+            foreach (byte[] item in Read(list).Chunk(ItemBytes))
             {
-                resolved.Add(await ResolveAsync(part, began, found));
+                DeleteSource(item);
             }
 
-            return command with
-            {
-                Parts = [.. resolved],
-            };
-        }
-
-        switch (CommandTable.Find(command.Arguments[0])?.Name)
-        {
-            case "eval":
-                // The script runs even if it cannot be stored: a full store must not keep a lock. EVALSHA then tells
-                // the client.
-                _ = await AddAsync(command.Arguments[1], expires: true, began);
-                found.Remove(DigestOf(command.Arguments[1])); // it may have been missing
-                return command;
-            case "evalsha":
-                string name = NameOf(command.Arguments[1]);
-                (byte[]? source, string? error) = found.TryGetValue(name, out (byte[]?, string?) known)
-                    ? known
-                    : found[name] = await FindAsync(command.Arguments[1], began);
-                return source is null
-                    ? InternalCommands.Literal(RespWriter.ErrorOf(error!))
-                    : command with
-                    {
-                        Arguments = ["EVAL"u8.ToArray(), source, .. command.Arguments.AsSpan(2)],
-                    };
-            default:
-                return command;
+            keys.Delete(list);
         }
     }
+
+    private static string KeyOf(string digest) => InternalKeys.ScriptPrefix + digest;
+
+    // Returns the offset of a script's item; -1 if the list lacks it, or if the text is no digest.
+    private static int Find(byte[] list, string digest)
+    {
+        Span<byte> bytes = stackalloc byte[DigestBytes];
+        Convert.FromHexString(digest, bytes, out _, out int length);
+        int at = length == DigestBytes && digest.Length == 2 * DigestBytes ? list.AsSpan().IndexOf(bytes) : -1;
+        return at % ItemBytes == 0 ? at : -1;
+    }
+
+    private static bool Fits(ReadOnlySpan<byte> list, int maxScripts, int maxBytes)
+    {
+        int bytes = 0;
+        for (int at = DigestBytes; at < list.Length; at += ItemBytes)
+        {
+            bytes += BitConverter.ToInt32(list[at..]);
+        }
+
+        return list.Length <= maxScripts * ItemBytes && bytes <= maxBytes;
+    }
+
+    private byte[] Read(string list) => keys.ValueOf(list) ?? [];
+
+    // Stores a source, and returns the list with its item.
+    private byte[] Append(string list, string digest, byte[] source)
+    {
+        keys.Put(KeyOf(digest), source);
+        return [.. Read(list), .. Convert.FromHexString(digest), .. BitConverter.GetBytes(source.Length)];
+    }
+
+    private void DeleteSource(byte[] item) =>
+        keys.DeleteExisting(KeyOf(Convert.ToHexStringLower(item, 0, DigestBytes)));
 }

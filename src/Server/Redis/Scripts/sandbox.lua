@@ -1,233 +1,321 @@
--- Builds what a script of a client can see, and returns the function that runs one. LuaSandbox.cs limits memory and time.
+-- Builds the globals that scripts see, and defines compile() and run() for LuaSandbox.cs, which limits memory and time.
+-- The real globals are only for these files: each file is one, and so is each function of LuaSandbox.cs.
 --
 -- Nothing can interrupt an instruction or a function of C. These rules keep each of them short:
 --   1. The time is checked between instructions, before each call, and at each large allocation.
---   2. The arguments of a function of C have a limited size together. Most functions read each of them once.
---   3. A function that does more has a wrapper here, which estimates its work or makes each step a call.
---   4. A script has no metatables, and its tables have a limited number of keys.
+--   2. A script gets only those functions of C that read a few arguments once. A table can hold one long string many
+--      times, so a loop in Lua converts the arguments of all others.
+--   3. Tables have a limited number of keys, and each metamethod is a call.
+--   4. No code of a script runs while hooks are off: in a finalizer, or in the message handler for an error of a hook.
 -- A script cannot change what the next script sees.
-local execute, is_stopped, sha1hex = ...
+local MAX_SOURCE_BYTES = 256 << 10
+local MAX_JUMPS = 4000 -- the compiler resolves them in one step, which is quadratic
+local SOURCE_PIECE_BYTES = 1 << 10
+local MAX_LEVELS_TO_SCRIPT = 20
+local CHUNK_NAME = '@user_script'
+local READ_ONLY_ERROR = 'Attempt to modify a readonly table'
+local MISSING = { coroutine = true, getfenv = true, setfenv = true, newproxy = true }
 
-local MAX_ARGUMENT_BYTES = 16 << 20 -- only the same long string in many places exceeds this
-local MAX_PATTERN_STEPS = 5e6 -- some 20 ms
-local MAX_ELEMENTS = 1e6      -- of a table with holes; a full one of this length exceeds the memory
-local MAX_REPLY_DEPTH = 100
-local MISSING = { bit = true, cjson = true, cmsgpack = true, struct = true, coroutine = true, setmetatable = true, xpcall = true }
+local fail, type, execute = convert.fail, type, execute
 
-local find, gsub, sub, byte, format = string.find, string.gsub, string.sub, string.byte, string.format
-local concat, tointeger = table.concat, math.tointeger
-local getlocal = debug.getlocal
+local is_shared = {}
 
--- The hook. It also runs if a function of C calls another one, with no instruction in between.
-local function check_limits(event)
-  if is_stopped() then error('stopped', 0) end
-
-  -- The locals of a function of C are its arguments. Up to three of them are not worth counting.
-  if event == 'count' or getlocal(2, 5) ~= '(C temporary)' then return end
-  local bytes = 0
-  for i = 1, math.maxinteger do
-    local name, value = getlocal(2, i)
-    if not name then return end
-    if type(value) == 'string' then bytes = bytes + #value end
-    if bytes > MAX_ARGUMENT_BYTES then error('the arguments of a function come to more than 16 MiB', 3) end
-  end
+local function refuse_write()
+  error(READ_ONLY_ERROR, 2)
 end
 
-local function pick(library, names)
-  local picked = {}
-  for name in names:gmatch('%S+') do picked[name] = library[name] end
-  return picked
-end
-
-local function text_of(value) return math.type(value) == 'float' and format('%.14g', value) or tostring(value) end -- 5, not 5.0
+local NO_METATABLE = setmetatable({}, { __newindex = refuse_write, __metatable = false })
+is_shared[NO_METATABLE] = true
 
 local function read_only(values)
-  return setmetatable({}, { __index = values, __newindex = function() error('Attempt to modify a readonly table', 2) end })
+  local view = setmetatable({}, { __index = values, __newindex = refuse_write, __metatable = NO_METATABLE })
+  is_shared[view] = true
+  return view
 end
 
--- Strings ---------------------------------------------------------------------------------------------------------------------
+-- The library redis ----------------------------------------------------------------------------------------------------
 
--- Returns at least the number of steps of a search. Each repetition, and the start, can divide the text in one more place.
-local function steps_of(length, pattern)
-  local items = gsub(pattern, '%%(.)', function(class) return find(class, '[b%d]') and '*' or 'x' end) -- %b and %1 read on too
-  if find(pattern, '%b', 1, true) then items = gsub(pattern, '%%[b%d]', '*') end -- in %bx%, the last % escapes nothing
-  local _, repetitions = gsub(items, '[*+-]', '')
-  local _, options = gsub(items, '%?', '')
-  local steps = 2.0 ^ options * (#pattern + 1)
-  for place = 1, repetitions + (byte(pattern) == byte('^') and 0 or 1) do steps = steps * (length + place) / place end
-  return steps
-end
+local protocol -- of the replies to the running script's calls
 
-local strings = pick(string, 'byte char len lower reverse sub upper')
-for name, search in pairs(pick(string, 'find gmatch gsub match')) do
-  strings[name] = function(text, pattern, ...)
-    local length, items = string.len(text), sub(pattern, 1)
-    local steps = name == 'find' and select(2, ...) and length * (1 + #items // 16)
-      or steps_of(length, name == 'gmatch' and 'x' .. items or items) -- its ^ is no anchor
-    if name == 'gsub' and type((...)) == 'string' then steps = steps + length * #(...) end
-    if steps > MAX_PATTERN_STEPS then error('this pattern could take too long for a text of ' .. length .. ' bytes', 2) end
-    if name == 'gmatch' then return search(text, pattern) end
-    if name == 'gsub' and type((...)) == 'table' then
-      local replacements = ... -- a look-up is slow if many keys collide
-      return search(text, pattern, function(key) return replacements[key] end, select(2, ...))
-    end
-    return search(text, pattern, ...)
-  end
-end
-
--- Lua 5.1 cuts a fraction off where it needs an integer. Lua 5.4 would fail.
-local function whole(number) return math.type(number) == 'float' and (math.modf(number)) or number end
-
-function strings.rep(text, count) return text == '' and '' or string.rep(text, whole(count)) end
-
-function strings.format(form, ...)
-  local values, i = table.pack(...), 0
-  for kind in string.gmatch(form, '%%[-+ #%d.]*(.?)') do
-    i = kind == '%' and i or i + 1
-    values[i] = find(kind, '[cdioxX]') and whole(values[i]) or kind == 's' and text_of(values[i]) or values[i]
-  end
-  return format(form, table.unpack(values, 1, values.n))
-end
-
--- Tables and numbers ----------------------------------------------------------------------------------------------------------
-
-local function bounded(change)
-  return function(list, ...)
-    if type(list) == 'table' and #list > MAX_ELEMENTS then error('the table is too long', 2) end
-    return change(list, ...)
-  end
-end
-
-local tables = {
-  concat = concat,
-  getn = rawlen,
-  insert = bounded(table.insert),
-  remove = bounded(table.remove),
-  sort = bounded(function(list, less)
-    table.sort(list, less or function(a, b) return a < b end) -- a call for each comparison
-  end),
+local redis = {
+  LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
+  REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
+  REDIS_VERSION = '7.2.4', REDIS_VERSION_NUM = 0x070204,
 }
 
-local maths = pick(math, 'abs acos asin atan ceil cos deg exp floor fmod huge log max min modf pi rad random sin sqrt tan')
-function maths.pow(base, exponent) return base ^ exponent end
-function maths.log10(number) return math.log(number, 10) end
-
--- Commands and replies, by Redis' rules for conversion ------------------------------------------------------------------------
-
--- Reads a reply in RESP2. Returns it, and the position after it.
-local function decode(reply, at)
-  local stop = find(reply, '\r', at, true)
-  local kind, line = sub(reply, at, at), sub(reply, at + 1, stop - 1)
-  at = stop + 2
-  if kind == '+' then return { ok = line }, at end
-  if kind == '-' then return { err = line }, at end
-  local number = tonumber(line)
-  if kind == ':' then return number, at end
-  if number < 0 then return false, at end
-  if kind == '$' then return sub(reply, at, at + number - 1), at + number + 2 end
-  local elements = {}
-  for i = 1, number do elements[i], at = decode(reply, at) end
-  return elements, at
-end
-
-local function line_of(kind, text)
-  return kind .. gsub(text, '[\r\n]', ' ') .. '\r\n'
-end
-
-local function encode(value, parts, null, depth)
-  local kind = type(value)
-  if kind == 'string' then
-    parts[#parts + 1] = '$' .. #value .. '\r\n' .. value .. '\r\n'
-  elseif kind == 'number' then
-    parts[#parts + 1] = ':' .. (tointeger((math.modf(value))) or math.mininteger) .. '\r\n'
-  elseif kind ~= 'table' then
-    parts[#parts + 1] = value == true and ':1\r\n' or null
-  elseif type(rawget(value, 'err')) == 'string' then
-    parts[#parts + 1] = line_of('-', value.err)
-  elseif type(rawget(value, 'ok')) == 'string' then
-    parts[#parts + 1] = line_of('+', value.ok)
-  elseif depth > MAX_REPLY_DEPTH then
-    parts[#parts + 1] = '-ERR reached lua stack limit\r\n'
-  else
-    local count = 0
-    while rawget(value, count + 1) ~= nil do count = count + 1 end
-    parts[#parts + 1] = '*' .. count .. '\r\n'
-    for i = 1, count do encode(value[i], parts, null, depth + 1) end
-  end
-  return parts
-end
-
-local redis = { sha1hex = function(text) return sha1hex(text_of(text)) end, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3 }
-function redis.log() end
-function redis.set_repl() end
-function redis.replicate_commands() return true end
-function redis.status_reply(text) return { ok = text } end
-
-function redis.error_reply(text)
-  text = byte(text) == byte('-') and sub(text, 2) or text
-  return { err = find(text, ' ', 1, true) and text or 'ERR ' .. text }
-end
-
-function redis.pcall(...)
-  local arguments = table.pack(...)
-  if arguments.n == 0 then return { err = 'ERR Please specify at least one argument for this redis lib call' } end
-  for i = 1, arguments.n do
-    local argument = arguments[i]
-    if type(argument) == 'number' then
-      arguments[i] = tointeger(argument) and format('%d', argument) or format('%.17g', argument)
-    elseif type(argument) ~= 'string' then
-      return { err = 'ERR Lua redis lib command arguments must be strings or integers' }
-    end
-  end
-  return (decode(execute(arguments), 1))
-end
-
 function redis.call(...)
-  local reply = redis.pcall(...)
-  if type(reply) == 'table' and reply.err then error(reply) end
+  local reply, has_failed = execute(protocol, ...)
+  if has_failed then
+    error(reply)
+  end
   return reply
 end
 
--- The globals -----------------------------------------------------------------------------------------------------------------
-
-local function message_of(problem)
-  return type(problem) == 'table' and rawget(problem, 'err') or problem
+function redis.pcall(...)
+  return (execute(protocol, ...))
 end
 
--- A script cannot catch its end, because the hook fails this call too.
-local function caught(succeeded, ...)
-  if succeeded then return true, ... end
-  return false, message_of((...))
+function redis.setresp(version)
+  if version ~= 2 and version ~= 3 then
+    fail('RESP version must be 2 or 3.')
+  end
+  protocol = version
 end
 
-local globals = pick(_G, 'assert error ipairs next pairs rawequal rawget select tonumber type')
-globals.redis, globals.string, globals.table, globals.math = read_only(redis), read_only(strings), read_only(tables), read_only(maths)
-globals.unpack, globals.tostring = table.unpack, text_of
-function globals.pcall(...) return caught(pcall(...)) end
+function redis.sha1hex(...)
+  if select('#', ...) ~= 1 then
+    fail('wrong number of arguments')
+  end
+  return (sha1hex(convert.text(... or '')))
+end
 
-local environment = read_only(setmetatable(globals, {
+function redis.status_reply(text)
+  return { ok = convert.text(text) }
+end
+
+function redis.error_reply(text)
+  text = convert.text(text)
+  if string.sub(text, 1, 1) == '-' then
+    text = string.sub(text, 2)
+  end
+  if not string.find(text, ' ', 1, true) then
+    text = text == '' and 'ERR' or 'ERR ' .. text
+  end
+  return { err = text }
+end
+
+function redis.replicate_commands()
+  return true
+end
+
+function redis.set_repl() end
+
+function redis.log() end
+
+-- The globals ----------------------------------------------------------------------------------------------------------
+
+local globals = {
+  _VERSION = 'Lua 5.1',
+  assert = assert,
+  error = error,
+  getmetatable = getmetatable,
+  ipairs = ipairs,
+  next = next,
+  pairs = pairs,
+  rawequal = rawequal,
+  rawget = rawget,
+  select = select,
+  tostring = convert.to_text,
+  type = type,
+  bit = read_only(bit),
+  cjson = read_only(cjson.library),
+  cmsgpack = read_only(cmsgpack),
+  math = read_only(standard.math),
+  redis = read_only(redis),
+  string = read_only(standard.string),
+  struct = read_only(struct),
+  table = read_only(standard.table),
+}
+local environment = read_only(globals)
+globals._G = environment
+
+setmetatable(globals, {
   __index = function(_, name)
     local hint = MISSING[name] and ', which Redis has, but Diststore has not' or ''
     error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'" .. hint, 2)
   end,
-}))
-globals._G = environment
+})
 
-getmetatable('').__index = strings -- for text:find()
-
--- Returns the reply. Without keys, only compiles the script, and returns nothing if that succeeds.
-return function(source, null, keys, arguments)
-  local script, problem = load(source, '@user_script', 't', environment)
-  if not script then return line_of('-ERR Error compiling script (new function): ', problem) end
-  if not keys then return '' end
-
-  globals.KEYS, globals.ARGV = keys, arguments
-  debug.sethook(check_limits, 'c', collectgarbage('count') > 1024 and 1 or 25) -- the comparison of long strings is slow
-  local succeeded, result = pcall(script)
-  globals.KEYS, globals.ARGV = nil, nil
-  if not succeeded then
-    local message = message_of(result)
-    result = { err = (message == result and 'ERR ' or '') .. tostring(message) .. ' (script: ' .. sha1hex(source) .. ')' }
+function globals.tonumber(value, base)
+  if base == nil or base == 10 then
+    return convert.to_number(value)
   end
-  return concat(encode(result, {}, null, 1))
+  local digits = convert.text(value)
+  if base == 16 then
+    digits = string.gsub(digits, '^0[xX]', '')
+  end
+  return tonumber(digits, convert.integer(base))
 end
+
+function globals.unpack(list, first, last)
+  return table.unpack(list, convert.integer(first, 1), convert.integer(last, standard.table.getn(list)))
+end
+
+function globals.collectgarbage(option)
+  return option == 'count' and collectgarbage('count') or 0
+end
+
+function globals.gcinfo()
+  return math.floor(collectgarbage('count'))
+end
+
+local function check_writable(values)
+  if type(values) ~= 'table' then
+    fail('bad argument (table expected, got %s)', type(values))
+  elseif is_shared[values] then
+    error(READ_ONLY_ERROR, 3)
+  end
+end
+
+function globals.rawset(values, key, value)
+  check_writable(values)
+  return rawset(values, key, value)
+end
+
+local METAMETHODS = {
+  '__add', '__call', '__concat', '__div', '__eq', '__index', '__le', '__lt', '__mod', '__mul', '__newindex', '__pow',
+  '__sub', '__tostring', '__unm',
+}
+
+-- The table gets a copy with the metamethods of Lua 5.1. So it has no finalizer, and no weak keys, which can make one
+-- step of the garbage collector quadratic.
+function globals.setmetatable(values, metatable)
+  check_writable(values)
+  if metatable == nil then
+    return debug.setmetatable(values, nil)
+  end
+
+  local copy = { __metatable = rawget(metatable, '__metatable') or metatable }
+  for _, name in ipairs(METAMETHODS) do
+    local method = rawget(metatable, name)
+    if type(method) == 'function' then
+      copy[name] = method
+    elseif method and name == '__index' then
+      copy[name] = function(_, key) return method[key] end
+    elseif method and name == '__newindex' then
+      copy[name] = function(_, key, value) method[key] = value end
+    end
+  end
+  return debug.setmetatable(values, copy)
+end
+
+-- Returns the text of an error that redis.call has raised; nil for any other error.
+local function reply_text_of(problem)
+  local text = type(problem) == 'table' and rawget(problem, 'err')
+  return type(text) == 'string' and text or nil
+end
+
+local function finish_call(handle, has_succeeded, ...)
+  if has_succeeded then
+    return true, ...
+  end
+  return false, handle((...))
+end
+
+local function unwrap(problem)
+  return reply_text_of(problem) or problem
+end
+
+-- A script cannot catch a limit, because the next instruction fails again.
+function globals.pcall(...)
+  return finish_call(unwrap, pcall(...))
+end
+
+function globals.xpcall(action, handle)
+  return finish_call(handle, pcall(action))
+end
+
+-- The compiler gets the source in pieces, so that the time is checked in between. It is quadratic for some sources.
+local function load_source(source, name)
+  if #source > MAX_SOURCE_BYTES then
+    return nil, 'a script may have at most ' .. MAX_SOURCE_BYTES .. ' bytes'
+  end
+  local _, breaks = string.gsub(source, 'break', '')
+  local _, gotos = string.gsub(source, 'goto', '')
+  if breaks + gotos > MAX_JUMPS then
+    return nil, 'a script may have the words break and goto at most ' .. MAX_JUMPS .. ' times'
+  end
+
+  local at = 1
+  local function read_piece()
+    at = at + SOURCE_PIECE_BYTES
+    return string.sub(source, at - SOURCE_PIECE_BYTES, at - 1)
+  end
+  return load(read_piece, name, 't', environment)
+end
+
+function globals.loadstring(source)
+  return load_source(convert.text(source), '=(loadstring)')
+end
+
+-- The functions for LuaSandbox.cs --------------------------------------------------------------------------------------
+
+local FLAGS = {
+  ['no-writes'] = true, ['allow-oom'] = true, ['allow-stale'] = true, ['no-cluster'] = true,
+  ['allow-cross-slot-keys'] = true,
+}
+
+-- Reads a line such as "#!lua flags=no-writes,allow-oom" into a set. Returns the error, or nil.
+local function read_shebang(line, flags)
+  local words = string.gmatch(line, '%S+')
+  local engine = words()
+  if engine ~= '#!lua' then
+    return 'Unexpected engine in script shebang: ' .. engine
+  end
+  for option in words do
+    if string.sub(option, 1, #'flags=') ~= 'flags=' then
+      return 'Unknown lua shebang option: ' .. option
+    end
+    for flag in string.gmatch(string.sub(option, #'flags=' + 1), '[^,]+') do
+      if not FLAGS[flag] then
+        return 'Unexpected flag in script shebang: ' .. flag
+      end
+      flags[flag] = true
+    end
+  end
+end
+
+-- Returns the flags no-writes and allow-oom, and then the script or the text of an error.
+function compile(source)
+  local flags = {}
+  local shebang = string.match(source, '^#![^\n]*')
+  if shebang then
+    local problem = read_shebang(shebang, flags)
+    if problem then
+      return false, false, 'ERR ' .. problem
+    end
+    source = string.sub(source, #shebang + 1)
+  end
+
+  local script, problem = load_source(source, CHUNK_NAME)
+  return flags['no-writes'], flags['allow-oom'], script or 'ERR Error compiling script (new function): ' .. problem
+end
+
+local running_digest
+
+-- The message handler. Returns the reply for an error, with the line of the script.
+local function describe(problem)
+  local text = reply_text_of(problem)
+  if not text then
+    text = 'ERR ' .. (type(problem) == 'table' and 'unknown error' or convert.to_text(problem))
+  end
+  text = text .. ' script: ' .. running_digest
+  for level = 2, MAX_LEVELS_TO_SCRIPT do
+    local frame = debug.getinfo(level, 'Sl')
+    if frame and frame.source == CHUNK_NAME then
+      return { err = text .. ', on ' .. CHUNK_NAME .. ':' .. frame.currentline .. '.' }
+    end
+  end
+  return { err = text }
+end
+
+-- Returns the protocol that the script has chosen, and its result.
+function run(script, digest, seed, keys, arguments)
+  protocol, running_digest = 2, digest
+  globals.KEYS, globals.ARGV = keys, arguments
+  math.randomseed(seed)
+  cjson.reset()
+  debug.setupvalue(script, 1, environment) -- an earlier run may have assigned to _ENV
+  local has_succeeded, result = xpcall(script, describe)
+  if not has_succeeded and type(result) ~= 'table' then
+    result = describe(result) -- an error in the handler, or for lack of memory
+  end
+  globals.KEYS, globals.ARGV = nil, nil
+  return protocol, result
+end
+
+-- LuaLimits.cs recognizes a buffer by the userdata that is created just before. The first buffer also creates a metatable.
+string.rep(' ', MAX_SOURCE_BYTES)
+
+-- LuaLimits.cs takes this hook, and sets it when a script must end.
+debug.sethook(function() error('stopped', 0) end, '', 1 << 30)

@@ -1,0 +1,231 @@
+-- The libraries string, table and math, as in Lua 5.1. See sandbox.lua for the functions of C that may be used as they are.
+local MAX_ELEMENTS = 1 << 22 -- of a table with holes; a full one of this length exceeds the memory
+
+local fail, normal, number, integer, text_of = convert.fail, convert.normal, convert.number, convert.integer, convert.text
+local type, select, number_type = type, select, math.type
+
+-- Strings --------------------------------------------------------------------------------------------------------------
+
+local strings = { find = patterns.find, match = patterns.match, gmatch = patterns.gmatch, gsub = patterns.gsub }
+for _, name in ipairs({ 'len', 'lower', 'reverse', 'upper' }) do
+  local native = string[name]
+  strings[name] = function(text)
+    return native(text_of(text))
+  end
+end
+
+function strings.sub(text, first, last)
+  return string.sub(text_of(text), integer(first), integer(last, -1))
+end
+
+function strings.byte(text, first, last)
+  first = integer(first, 1)
+  return string.byte(text_of(text), first, integer(last, first))
+end
+
+function strings.char(...)
+  local codes = table.pack(...)
+  for i = 1, codes.n do
+    codes[i] = integer(codes[i])
+  end
+  return string.char(table.unpack(codes, 1, codes.n))
+end
+
+function strings.rep(text, count)
+  if text == '' then
+    return ''
+  end
+  return string.rep(text_of(text), integer(count))
+end
+
+local FORMAT_CONVERSIONS = { s = text_of, q = text_of }
+for letter in string.gmatch('cdiouxX', '.') do
+  FORMAT_CONVERSIONS[letter] = integer
+end
+for letter in string.gmatch('eEfgG', '.') do
+  FORMAT_CONVERSIONS[letter] = number
+end
+
+function strings.format(form, ...)
+  local values, index = { ... }, 0
+  return (string.gsub(text_of(form), '(%%[-+ #%d.]*(.?))', function(option, letter)
+    if option == '%%' then
+      return '%'
+    end
+    local conversion = FORMAT_CONVERSIONS[letter] or fail("invalid option '%%%s' to 'format'", letter)
+    index = index + 1
+    return string.format(option, conversion(values[index]))
+  end))
+end
+
+-- Arithmetic on strings uses floats, so that it cannot wrap around.
+local OPERATORS = {
+  __add = function(a, b) return a + b end,
+  __sub = function(a, b) return a - b end,
+  __mul = function(a, b) return a * b end,
+  __div = function(a, b) return a / b end,
+  __mod = function(a, b) return a - a // b * b end,
+  __pow = function(a, b) return a ^ b end,
+  __unm = function(a) return -a end,
+}
+local string_metatable = { __index = strings, __metatable = false }
+for name, operate in pairs(OPERATORS) do
+  string_metatable[name] = function(left, right)
+    local a, b = convert.to_number(left), convert.to_number(right)
+    if not a or not b then
+      error('attempt to perform arithmetic on a ' .. type(a and right or left) .. ' value', 2)
+    end
+    return normal(operate(a + 0.0, b + 0.0))
+  end
+end
+debug.setmetatable('', string_metatable)
+
+-- Tables ---------------------------------------------------------------------------------------------------------------
+
+local tables = {}
+
+-- Returns the length of a table, which a function of C is going to walk.
+function tables.getn(list)
+  if type(list) ~= 'table' then
+    fail('bad argument (table expected, got %s)', type(list))
+  elseif #list > MAX_ELEMENTS then
+    fail('the table is too long')
+  end
+  return #list
+end
+
+function tables.insert(list, ...)
+  local length = tables.getn(list)
+  local count = select('#', ...)
+  if count == 1 then
+    list[length + 1] = ...
+    return
+  elseif count ~= 2 then
+    fail("wrong number of arguments to 'insert'")
+  end
+
+  local position, value = ...
+  position = integer(position)
+  if position >= 1 and position <= length then
+    table.insert(list, position, value)
+  else
+    list[position] = value
+  end
+end
+
+function tables.remove(list, position)
+  local length = tables.getn(list)
+  position = integer(position, length)
+  if position >= 1 and position <= length then
+    return table.remove(list, position)
+  end
+end
+
+local function is_less(a, b)
+  return a < b
+end
+
+function tables.sort(list, less)
+  tables.getn(list)
+  table.sort(list, less or is_less) -- a call for each comparison
+end
+
+function tables.concat(list, separator, first, last)
+  local length = tables.getn(list)
+  local texts, count = {}, 0
+  for i = integer(first, 1), integer(last, length) do
+    count = count + 1
+    texts[count] = text_of(list[i])
+  end
+  return table.concat(texts, text_of(separator or ''))
+end
+
+function tables.maxn(values)
+  local highest = 0
+  for key in next, values do
+    if number_type(key) and key > highest then
+      highest = key
+    end
+  end
+  return highest
+end
+
+function tables.foreach(values, visit)
+  for key, value in next, values do
+    local result = visit(key, value)
+    if result ~= nil then
+      return result
+    end
+  end
+end
+
+function tables.foreachi(list, visit)
+  for i = 1, tables.getn(list) do
+    local result = visit(i, list[i])
+    if result ~= nil then
+      return result
+    end
+  end
+end
+
+-- Numbers --------------------------------------------------------------------------------------------------------------
+
+local maths = { huge = math.huge, pi = math.pi }
+local UNARY = {
+  log10 = function(x) return math.log(x, 10) end,
+  sinh = function(x) return (math.exp(x) - math.exp(-x)) / 2 end,
+  cosh = function(x) return (math.exp(x) + math.exp(-x)) / 2 end,
+  tanh = function(x) return 1 - 2 / (math.exp(2 * x) + 1) end,
+}
+for name in string.gmatch('abs acos asin atan ceil cos deg exp floor log rad sin sqrt tan', '%S+') do
+  UNARY[name] = math[name]
+end
+for name, calculate in pairs(UNARY) do
+  maths[name] = function(x)
+    return normal(calculate(number(x) + 0.0))
+  end
+end
+
+local BINARY = {
+  atan2 = math.atan,
+  fmod = math.fmod,
+  mod = math.fmod,
+  pow = OPERATORS.__pow,
+  ldexp = function(mantissa, exponent) return mantissa * 2 ^ integer(exponent) end,
+}
+for name, calculate in pairs(BINARY) do
+  maths[name] = function(a, b)
+    return normal(calculate(number(a) + 0.0, number(b) + 0.0))
+  end
+end
+
+function maths.modf(x)
+  local whole, fraction = math.modf(number(x))
+  return normal(whole), normal(fraction)
+end
+
+for name, choose in pairs({ min = math.min, max = math.max }) do
+  maths[name] = function(...)
+    local values = table.pack(...)
+    local chosen = number(values[1])
+    for i = 2, values.n do
+      chosen = choose(chosen, number(values[i]))
+    end
+    return normal(chosen)
+  end
+end
+
+function maths.random(first, second)
+  if second then
+    return math.random(integer(first), integer(second))
+  elseif first then
+    return math.random(1, integer(first))
+  end
+  return math.random()
+end
+
+function maths.randomseed(seed)
+  math.randomseed(integer(seed))
+end
+
+return { string = strings, table = tables, math = maths }
