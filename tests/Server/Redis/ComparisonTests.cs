@@ -1,244 +1,182 @@
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
-using System.Text.RegularExpressions;
-using Diststore.Server.Redis.Protocol;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Redis.Commands;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
+using Drawn = Diststore.Server.Tests.Redis.RandomCommands.Drawn;
 
 namespace Diststore.Server.Tests.Redis;
 
 /// <summary>
-/// Sends random pipelines, valid and invalid, to a node and to a real Redis. Every reply must be the same.
+/// Sends the same commands to a node and to a real Redis, 7.0 or 7.2. Every reply must be the same. The variable
+/// REDIS_SERVER can name the program.
 /// </summary>
 public sealed class ComparisonTests
 {
-    private const string Server = "/usr/bin/redis-server";
+    private const int CommandsInPhase = 500;
+    private const int MinCrossings = 5;
+    private const int MaxReportedDifferences = 5;
 
-    // K is a key, F a field, V a value, N, I and O numbers, S a score, B its bound, T a time that is far away or past,
-    // and a word of lower-case letters an option that may be missing.
-    private static readonly string[] Forms =
-    [
-        "GET K",
-        "GET K",
-        "MGET K K K",
-        "STRLEN K",
-        "GETRANGE K N N",
-        "EXISTS K K",
-        "TOUCH K",
-        "TYPE K",
-        "PEXPIRETIME K",
-        "EXPIRETIME K",
-        "SET K V",
-        "SET K V",
-        "SET K N nx xx get keepttl",
-        "SET K V get EXAT T keepttl",
-        "SET K V PXAT T000 nx",
-        "SET K V EX",
-        "SETNX K V",
-        "GETSET K V",
-        "GETDEL K",
-        "GETEX K persist",
-        "GETEX K EXAT T persist",
-        "MSET K V K V",
-        "MSETNX K V K V",
-        "MSET K V K V v",
-        "APPEND K V",
-        "SETRANGE K O V",
-        "INCR K",
-        "DECR K",
-        "INCRBY K N",
-        "DECRBY K N",
-        "SETEX K -1 V",
-        "DEL K K",
-        "UNLINK K",
-        "RENAME K K",
-        "RENAMENX K K",
-        "COPY K K replace",
-        "COPY K K DB 1 replace",
-        "EXPIREAT K T nx xx gt lt",
-        "PEXPIREAT K T000 gt",
-        "EXPIRE K -5",
-        "PERSIST K",
-        "PING v",
-        "ECHO V",
-        "GET",
-        "NOSUCH N",
-        "GETBIT K N",
-        "SETBIT K O N",
-        "LCS K K len idx withmatchlen",
-        "LCS K K IDX MINMATCHLEN N",
-        "HSET K F V",
-        "HSET K F V F V",
-        "HSET K F V v",
-        "HMSET K F V",
-        "HSETNX K F V",
-        "HGET K F",
-        "HMGET K F F",
-        "HGETALL K",
-        "HKEYS K",
-        "HVALS K",
-        "HLEN K",
-        "HEXISTS K F",
-        "HSTRLEN K F",
-        "HDEL K F F",
-        "HINCRBY K F N",
-        "HINCRBYFLOAT K F I",
-        "HSCAN K 0",
-        "HSCAN K 0 MATCH F*",
-        "HRANDFIELD K 0",
-        "LPUSH K F v",
-        "RPUSH K F F F",
-        "RPUSH K F",
-        "LPUSHX K F",
-        "RPUSHX K F",
-        "LPOP K",
-        "RPOP K N",
-        "LPOP K O",
-        "LLEN K",
-        "LINDEX K N",
-        "LRANGE K N N",
-        "LRANGE K 0 -1",
-        "LSET K O V",
-        "LTRIM K O N",
-        "LREM K N F",
-        "SADD K f",
-        "SADD K F F",
-        "SREM K F",
-        "SCARD K",
-        "SISMEMBER K F",
-        "SMISMEMBER K F F",
-        "ZADD K S F",
-        "ZADD K S F S F",
-        "ZADD K nx xx gt lt ch incr S F",
-        "ZADD K gt ch S F",
-        "ZINCRBY K S F",
-        "ZREM K F F",
-        "ZCARD K",
-        "ZSCORE K F",
-        "ZRANK K F",
-        "ZREVRANK K F",
-        "ZCOUNT K B B",
-        "ZRANGE K 0 -1 WITHSCORES",
-        "ZRANGE K N N rev withscores",
-        "ZRANGE K B B BYSCORE rev LIMIT O O",
-        "ZREVRANGE K N N",
-        "ZRANGEBYSCORE K B B withscores",
-        "ZREVRANGEBYSCORE K B B",
-        "ZREMRANGEBYSCORE K B B",
-        "ZREMRANGEBYRANK K O N",
-        "ZSCAN K 0",
-        "EVAL return(redis.pcall('append',KEYS[1],7)) 1 K",
-        "EVAL return{redis.pcall('hgetall',KEYS[1]),redis.pcall('get',KEYS[2]),ARGV} 2 K K V",
-        "EVAL return{redis.pcall('hset',KEYS[1],ARGV[1],#ARGV[2]/2),redis.call('set',KEYS[2],ARGV[2],'XX')} 2 K K F V",
-        "EVAL return(ARGV[1]) N K",
-        "MULTI",
-        "EXEC",
-        "EXEC",
-        "EXEC",
-        "DISCARD",
-        "WATCH K",
-        "UNWATCH",
-    ];
+    private static readonly string[] CrossingKeys = ["l0", "h0", "s0", "z0", "x0"];
 
     [SkippableTheory]
-    [InlineData(2, false)]
-    [InlineData(3, true)]
-    public async Task Random_commands_get_the_replies_of_Redis(int protocol, bool readsCopies)
+    [InlineData(2, 64, 85_000)]
+    [InlineData(3, 64, 85_000)]
+    [InlineData(2, 4096, 15_000)]
+    [InlineData(3, 4096, 15_000)]
+    public async Task Random_commands_get_the_replies_of_Redis(int protocol, int pageBytes, int count)
     {
-        Skip.IfNot(File.Exists(Server), "redis-server is not installed");
-        using var folder = new TempDirectory();
-        int port = FreePort();
-        using Process process = Process.Start(
-            new ProcessStartInfo(
-                Server,
-                ["--bind", "127.0.0.1", "--port", $"{port}", "--save", "", "--dir", folder.Path, "--logfile", "log"]
-            )
-        )!;
-        try
+        using RealRedis redis = await RealRedis.StartAsync();
+        await using TestServer server = await TestServer.StartAsync(pageBytes: pageBytes);
+        using Wire ours = await server.ConnectAsync(readsCopies: protocol == 3);
+        using Wire theirs = await Wire.ConnectAsync(redis.Port);
+        await Task.WhenAll(ours.AskAsync($"HELLO {protocol}"), theirs.AskAsync($"HELLO {protocol}"));
+        var random = new Random(protocol + pageBytes);
+        RandomCommands source =
+            pageBytes == 64 ? new(random, members: 60, longShare: 0.2) : new(random, members: 500, longShare: 0.7);
+        var crossings = new Crossings();
+        var differences = new List<string>();
+        int sent = 0;
+        while (sent < count && differences.Count < MaxReportedDifferences)
         {
-            await Eventually.TrueAsync(() =>
-                File.Exists(folder["log"])
-                && File.ReadAllText(folder["log"]).Contains("Ready", StringComparison.Ordinal)
-            );
-            await using TestServer server = await TestServer.StartAsync();
-            using Wire ours = await server.ConnectAsync(readsCopies),
-                theirs = await Wire.ConnectAsync(port);
-            await Task.WhenAll(ours.AskAsync($"HELLO {protocol}"), theirs.AskAsync($"HELLO {protocol}"));
-            var random = new Random(protocol);
-            var history = new List<string>();
-            while (history.Count < 20_000)
+            bool isGrowing = sent / CommandsInPhase % 2 == 0;
+            Drawn[] commands = [.. Enumerable.Range(0, random.Next(1, 60)).SelectMany(_ => source.Draw(isGrowing))];
+            string[] texts = Array.ConvertAll(commands, static command => command.Text);
+            string[][] replies = await Task.WhenAll(theirs.SendAsync(texts), ours.SendAsync(texts));
+            foreach ((Drawn command, string expected, string actual) in commands.Zip(replies[0], replies[1]))
             {
-                string[] commands = [.. Enumerable.Range(0, random.Next(1, 12)).Select(_ => Draw(random))];
-                foreach (
-                    (string command, string expected, string actual) in commands.Zip(
-                        await theirs.SendAsync(commands),
-                        await ours.SendAsync(commands)
-                    )
-                )
+                sent++;
+                if (Sort(expected, command.GroupSize) != Sort(actual, command.GroupSize))
                 {
-                    history.Add($"{command} -> {expected}");
-                    bool isSame = expected == actual || DiffersOnlyByWrongType(expected, actual);
-                    Assert.True(isSame, isSame ? null : $"{string.Join('\n', history.TakeLast(15))}\nbut: {actual}");
+                    differences.Add($"{sent}: {Shorten(command.Text)} -> {Shorten(expected)}, but {Shorten(actual)}");
                 }
             }
+
+            await crossings.ObserveAsync(server);
         }
-        finally
+
+        Assert.True(differences.Count == 0, string.Join('\n', differences));
+        Assert.All(CrossingKeys, key => Assert.InRange(crossings.CountOf(key), MinCrossings, int.MaxValue));
+    }
+
+    [Fact]
+    public void The_random_commands_include_every_command_for_data()
+    {
+        IEnumerable<string> drawn = RandomCommands.Forms.SelectMany(static form => form.Split(' ')[0].Split(':', '|'));
+        IEnumerable<string> all = CommandTable
+            .All.Where(static info => info.Evaluate is not null && info.Kind != CommandKind.Script && info.Keys != KeySpec.None)
+            .Select(static info => info.Name);
+
+        Assert.Empty(all.Except(drawn, StringComparer.OrdinalIgnoreCase));
+    }
+
+    [SkippableTheory]
+    [InlineData(0)]
+    [InlineData(700)] // sparse
+    [InlineData(60_000)] // dense
+    public async Task A_HyperLogLog_can_move_from_Redis_and_back(int elements)
+    {
+        using RealRedis redis = await RealRedis.StartAsync();
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire ours = await server.ConnectAsync();
+        using Wire theirs = await Wire.ConnectAsync(redis.Port);
+        IEnumerable<string> texts = Enumerable.Range(0, elements).Select(static i => new string('e', i % 20) + i);
+        string[] commands = ["PFADD own", .. texts.Chunk(5000).Select(static chunk => $"PFADD own {string.Join(' ', chunk)}")];
+        Assert.Equal(await theirs.SendAsync(commands), await ours.SendAsync(commands));
+        string ourValue = await ours.AskAsync("GET own");
+        string theirValue = await theirs.AskAsync("GET own");
+
+        await theirs.AskAsync($"SET moved {Wire.Quote(ourValue)}");
+        await ours.AskAsync($"SET moved {Wire.Quote(theirValue)}");
+
+        string count = await theirs.AskAsync("PFCOUNT own");
+        string[] counts = ["PFCOUNT own", "PFCOUNT moved", "PFCOUNT own moved"];
+        Assert.Equal([count, count, count], await ours.SendAsync(counts));
+        Assert.Equal([count, count, count], await theirs.SendAsync(counts));
+        Assert.InRange(ourValue.Length, 0, theirValue.Length);
+    }
+
+    // Sorts the innermost array of a reply.
+    private static string Sort(string reply, int groupSize)
+    {
+        int start = reply.LastIndexOf('[') + 1;
+        if (groupSize == 0 || start == 0)
+        {
+            return reply;
+        }
+
+        int end = reply.IndexOf(']', start);
+        IEnumerable<string> groups = reply[start..end].Split(' ').Chunk(groupSize).Select(static group => string.Join(' ', group));
+        return reply[..start] + string.Join(' ', groups.Order(StringComparer.Ordinal)) + reply[end..];
+    }
+
+    private static string Shorten(string text)
+    {
+        string line = text.Replace(new string('p', 260), "p*", StringComparison.Ordinal).ReplaceLineEndings("\\n");
+        return line[..Math.Min(line.Length, 200)];
+    }
+
+    // Counts for each key how often it was paged, and then was a single entry again without being empty.
+    private sealed class Crossings
+    {
+        private readonly List<string> _unpagedAgain = [];
+        private HashSet<string> _paged = [];
+
+        public int CountOf(string key) => _unpagedAgain.Count(other => other == key);
+
+        public async Task ObserveAsync(TestServer server)
+        {
+            ListResult list = await server.Node.ListAsync(new ListQuery("", After: null, ListQuery.MaxLimit, IsStrong: true));
+            ILookup<bool, string> byPaged = list.Keys.ToLookup(
+                static key => PagedValues.TreeOf(key.ContentType) is not null,
+                static key => key.Key
+            );
+            _unpagedAgain.AddRange(byPaged[false].Where(_paged.Contains));
+            _paged = [.. byPaged[true]];
+        }
+    }
+
+    private sealed class RealRedis(TempDirectory folder, Process process, int port) : IDisposable
+    {
+        public int Port => port;
+
+        public static async Task<RealRedis> StartAsync()
+        {
+            string program = Environment.GetEnvironmentVariable("REDIS_SERVER") ?? "/usr/bin/redis-server";
+            Skip.IfNot(File.Exists(program), "redis-server is not installed");
+            var folder = new TempDirectory();
+            int port = FreePort();
+            string[] options = ["--bind", "127.0.0.1", "--port", $"{port}", "--save", "", "--dir", folder.Path, "--logfile", "log"];
+            var redis = new RealRedis(folder, Process.Start(program, options), port);
+            try
+            {
+                await Eventually.TrueAsync(() =>
+                    File.Exists(folder["log"]) && File.ReadAllText(folder["log"]).Contains("Ready", StringComparison.Ordinal)
+                );
+                return redis;
+            }
+            catch
+            {
+                redis.Dispose();
+                throw;
+            }
+        }
+
+        public void Dispose()
         {
             process.Kill();
+            process.Dispose();
+            folder.Dispose();
         }
-    }
 
-    // If the type of the key and an argument are both wrong, Redis names the argument for some commands. Here the type
-    // comes first.
-    private static bool DiffersOnlyByWrongType(string expected, string actual) =>
-        Regex.IsMatch(
-            expected,
-            $"^{string.Join("-(ERR|WRONGTYPE) .*?", actual.Split($"-{Errors.WrongType}").Select(Regex.Escape))}$",
-            RegexOptions.Singleline
-        );
-
-    private static int FreePort()
-    {
-        using var listener = new TcpListener(IPAddress.Loopback, 0);
-        listener.Start();
-        return ((IPEndPoint)listener.LocalEndpoint).Port;
-    }
-
-    private static string Draw(Random random)
-    {
-        return string.Join(
-            ' ',
-            Pick(Forms)
-                .Split(' ')
-                .Where(word => !word.All(char.IsLower) || random.Next(3) == 0)
-                .Select(word =>
-                    word switch
-                    {
-                        "K" => Pick("a", "b", "c", "", "\u00ff\0", "redis/1/a"),
-                        "V" => Pick("", "x", "hello", "7", "-1", "07", "\r\n\u0080"),
-                        "N" => Pick(
-                            "0",
-                            "1",
-                            "-1",
-                            "3",
-                            "-4",
-                            "x",
-                            "+1",
-                            "9223372036854775807",
-                            "-9223372036854775808"
-                        ),
-                        "F" or "F*" => Pick("f", "g", "", "\u00fe") + word[1..],
-                        "S" => Pick("1", "2", "0.5", "-3", "inf", "-inf", "x"),
-                        "B" => Pick("-inf", "+inf", "+inf", "1", "(1", "(2", "x"),
-                        "I" => Pick("1", "0.5", "-2.25", "x"),
-                        "O" => Pick("0", "2", "9", "-1", "x"),
-                        "T" or "T000" => Pick("4000000000", "4000000001", "3999999999", "0", "x") + word[1..],
-                        _ => word,
-                    }
-                )
-        );
-
-        string Pick(params string[] words) => words[random.Next(words.Length)];
+        private static int FreePort()
+        {
+            using var listener = new TcpListener(IPAddress.Loopback, 0);
+            listener.Start();
+            return ((IPEndPoint)listener.LocalEndpoint).Port;
+        }
     }
 }

@@ -51,6 +51,36 @@ public sealed class DatabaseTests
         );
     }
 
+    [Fact]
+    public async Task A_paged_key_moves_with_its_expiry_and_its_copy_has_pages_of_its_own()
+    {
+        await using TestServer server = await TestServer.StartAsync(pageBytes: 64);
+        using Wire client = await server.ConnectAsync();
+        string elements = string.Join(' ', Enumerable.Range(0, 200));
+        await client.SendAsync($"RPUSH a {elements}", "EXPIREAT a 4000000000");
+
+        Assert.Equal(
+            [":1", ":1", ":0", "+OK", "+OK", "+OK"],
+            await client.SendAsync("COPY a b DB 1", "MOVE a 1", "EXISTS a", "SELECT 1", "RENAME a c", "LSET c 100 x")
+        );
+        Assert.Equal(
+            [$"[{elements}]", "[99 x 101]", ":4000000000", ":4000000000"],
+            await client.SendAsync("LRANGE b 0 -1", "LRANGE c 99 101", "EXPIRETIME b", "EXPIRETIME c")
+        );
+    }
+
+    [Theory]
+    [InlineData("\0+ %2B%u0041")]
+    [InlineData("redis/+")]
+    [InlineData("%/a")]
+    [InlineData("")]
+    public void An_encoded_key_is_decoded_again(string text)
+    {
+        byte[] key = Encoding.Latin1.GetBytes(text);
+        Assert.Equal(key, Databases.FromStored(Databases.ToStored(database: 0, key)!));
+        Assert.Equal(key, Databases.FromStored(Databases.ToStored(database: 12, key)!));
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -1,23 +1,37 @@
 #!/usr/bin/env bash
-# Runs Redis' own tests against a real Redis and against a node without a master's role. Names each test that passes only there.
-# The tests are not part of this repository.
+# Runs Redis' own tests against a real Redis and against a node without a master's role. Names each test that passes only
+# on Redis, and says whether it fails here or was not run. The tests are not part of this repository.
 #
 #   tests/Server/Redis/suite.sh FOLDER [UNIT...]        a checkout of Redis at the tag 7.2.4, the last one with a BSD licence
+#
+# REDIS_SERVER names the program of Redis, which should be 7.2. SUITE_CACHE names a folder that keeps its results for later runs.
+# SUITE_ONE_NODE=1 tests a single node, which needs less CPU.
+# SUITE_LOG names a file for the whole output. BENCH_NO_BUILD=1 uses the last build, and BENCH_SOURCE that of another checkout.
 set -euo pipefail
 source=$(realpath "${1:?usage: tests/Server/Redis/suite.sh FOLDER [UNIT...]}")
 units=("${@:2}")
-((${#units[@]})) || units=(type/{incr,string,hash,list,set,zset} expire multi scripting pubsub tracking)
+((${#units[@]})) || units=(type/{incr,string,hash,list,set,zset} bitops bitfield hyperloglog keyspace scan expire multi scripting
+  pubsub pubsubshard tracking)
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../../../bench/cluster.sh"
-need curl dotnet redis-server tclsh:tcl
+redis=${REDIS_SERVER:-redis-server}
+cache=${SUITE_CACHE:-$work/cache}
+need curl dotnet "$redis:redis-server" tclsh:tcl
 build src/Silo
-start redis redis-server --bind 127.0.0.1 --port "$free_port" --save '' --enable-debug-command local
-start_silos --Diststore:Redis:Port=$((base + 6)) --Diststore:Redis:AllowFlush=true
-curl -fsS -o /dev/null -X PUT -d 1 "${nodes[0]}/v1/kv/first" # the first write elects the masters
-until_complete 1 3
+options=(--Diststore:Redis:Port=$((base + 6)) --Diststore:Redis:AllowFlush=true)
+if [[ -n ${SUITE_ONE_NODE:-} ]]; then
+  use_voters 1
+  start_silo 1 "${options[@]}"
+  host=127.1.3.1
+else
+  start_silos "${options[@]}"
+  curl -fsS -o /dev/null -X PUT -d 1 "${nodes[0]}/v1/kv/first" # the first write elects the masters
+  until_complete 1 3
+  host=$(host_with copies)
+fi
 
 # Units choose encodings by CONFIG, and one error between two tests would end a unit. So CONFIG and MEMORY may fail, and an unknown setting is 128.
-# A test that waits for something that is missing here fails after 4 s. The next one gets a new connection, unless it needs the old one.
+# A test that waits for something that is missing here fails after 15 s. The next one gets a new connection, unless it needs the old one.
 # shellcheck disable=SC2016 # Tcl
 prelude='rename r plain_r
 proc r {args} {
@@ -33,7 +47,7 @@ proc test {args} {
 }
 rename ::redis::redis_read_reply ::redis::plain_read_reply
 proc ::redis::redis_read_reply {id fd} {
-  set timer [after 4000 {set ::is_readable 0}]
+  set timer [after 15000 {set ::is_readable 0}]
   fileevent $fd readable {set ::is_readable 1}
   vwait ::is_readable
   fileevent $fd readable {}
@@ -42,21 +56,35 @@ proc ::redis::redis_read_reply {id fd} {
   ::redis::plain_read_reply $id $fd
 }'
 
-# passed HOST PORT UNIT: prints the names of the tests that pass. SUITE_LOG names a file for the whole output.
-passed() {
-  # The unit of scripts leaves out functions.
-  { echo "$prelude"; sed 's/^foreach is_eval {0 1}/foreach is_eval {1}/' "$source/tests/unit/$3.tcl"; } >"$work/redis/tests/unit/$3.tcl"
+# run HOST PORT UNIT OPTION...: prints the output of a unit.
+run() {
   # It exits with 1 if a test fails.
-  (cd "$work/redis" && TERM=dumb timeout 20m ./runtest --host "$1" --port "$2" --singledb --ignore-encoding --ignore-digest --durable --single "unit/$3" \
-    --tags '-needs:debug -needs:repl -needs:config-maxmemory -needs:save' --skipfile "$root/tests/Server/Redis/suite-skips.txt" --baseport $((base + 10)) || true) |
-    tee -a "${SUITE_LOG:-/dev/null}" | sed -nE "s|^\[ok\]: (.*) \([0-9]+ ms\)$|\1|p" | sort
+  (cd "$work/redis" && TERM=dumb timeout 20m ./runtest --host "$1" --port "$2" --ignore-encoding --ignore-digest --durable \
+    --baseport $((base + 10)) --single "unit/$3" "${@:4}" || true) | tee -a "${SUITE_LOG:-/dev/null}"
 }
+passed() { sed -nE 's|^\[ok\]: (.*) \([0-9]+ ms\)$|\1|p' | sort; }
 
-cp -r "$source" "$work/redis"
+mkdir -p "$work/redis/src" "$cache/type"
+cp -r "$source"/{runtest,tests} "$work/redis"
 for unit in "${units[@]}"; do
-  redis-cli -p "$free_port" config set maxmemory 0 >/dev/null # a test that has failed may have set it
-  passed 127.0.0.1 "$free_port" "$unit" >"$work/there"
-  passed "$(host_with copies)" $((base + 6)) "$unit" >"$work/here"
-  echo "$unit: $(comm -12 "$work/there" "$work/here" | wc -l) of the $(wc -l <"$work/there") tests that pass on Redis pass here"
-  comm -23 "$work/there" "$work/here" | sed 's/^/    /'
+  file=$work/redis/tests/unit/$unit.tcl
+  # The first part of pubsubshard is marked as needing a server of its own, but does not.
+  { echo "$prelude"; sed '1s/"pubsubshard external:skip"/"pubsubshard"/' "$source/tests/unit/$unit.tcl"; } >"$file"
+  if [[ ! -s $cache/$unit ]]; then
+    start redis "$redis" --bind 127.0.0.1 --port "$free_port" --save '' --enable-debug-command local
+    until (: <>"/dev/tcp/127.0.0.1/$free_port") 2>/dev/null; do alive redis; sleep 0.1; done
+    run 127.0.0.1 "$free_port" "$unit" | passed >"$work/there"
+    stop redis
+    mv "$work/there" "$cache/$unit"
+  fi
+
+  # The unit of scripts runs most tests twice, first as functions. Those are absent here.
+  sed -i 's/^foreach is_eval {0 1}/foreach is_eval {1}/' "$file"
+  run "$host" $((base + 6)) "$unit" --skipfile "$root/tests/Server/Redis/suite-skips.txt" \
+    --tags '-needs:debug -needs:pfdebug -needs:repl -needs:config-maxmemory -needs:save' >"$work/output"
+  passed <"$work/output" >"$work/here"
+  echo "$unit: $(comm -12 "$cache/$unit" "$work/here" | wc -l) of the $(wc -l <"$cache/$unit") tests that pass on Redis pass here"
+  comm -23 "$cache/$unit" "$work/here" | while IFS= read -r name; do
+    if grep -qF "[err]: $name in " "$work/output"; then echo "    fails: $name"; else echo "    not run: $name"; fi
+  done | sort
 done

@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Entries;
 using Diststore.Server.Formats;
 using Diststore.Server.Redis.Protocol;
 
@@ -8,72 +9,104 @@ namespace Diststore.Server.Redis.Commands;
 /// </summary>
 internal static class CommonSubsequence
 {
-    // The product of both lengths. It takes about a millisecond.
-    private const int MaxCells = 1 << 20;
+    // The product of both lengths. The table then has 8 MiB, and takes about 10 ms.
+    private const int MaxCells = 1 << 22;
 
-    public static string? Evaluate(Call call)
+    public static void Evaluate(Call call)
     {
-        if (call.Command.Keys.Any(key => call.KindOf(key) != ValueKind.String))
-        {
-            return "ERR The specified keys must contain string values";
-        }
-
-        (bool wantsLength, bool wantsRanges, bool wantsRangeLengths, long minLength) = (false, false, false, 0);
+        byte[] first = StringOf(call.Keys, call.Key);
+        byte[] second = StringOf(call.Keys, call.Command.Keys[1]);
+        var options = new HashSet<string>(StringComparer.Ordinal);
+        long minLength = 0;
         for (int i = 3; i < call.Count; i++)
         {
-            string option = Call.Option(call[i]);
-            wantsLength |= option == "LEN";
-            wantsRanges |= option == "IDX";
-            wantsRangeLengths |= option == "WITHMATCHLEN";
-            bool hasNumber = option == "MINMATCHLEN" && ++i < call.Count;
-            if (
-                hasNumber ? !Numbers.TryParse(call[i], out minLength) : option is not ("LEN" or "IDX" or "WITHMATCHLEN")
-            )
+            string option = call.OptionAt(i);
+            Call.Require(option is "LEN" or "IDX" or "WITHMATCHLEN" or "MINMATCHLEN", Errors.Syntax);
+            options.Add(option);
+            if (option == "MINMATCHLEN")
             {
-                return hasNumber ? Errors.NoInteger : Errors.Syntax;
+                i++;
+                minLength = call.IntegerAt(i);
             }
         }
 
-        if (wantsLength && wantsRanges)
-        {
-            return "ERR If you want both the length and indexes, please just use IDX.";
-        }
-
-        byte[] first = call.Keys.ValueOf(call.Key) ?? [],
-            second = call.Keys.ValueOf(call.Command.Keys[1]) ?? [];
-        long cells = (first.Length + 1L) * (second.Length + 1L);
-        if (cells > MaxCells)
-        {
-            return $"ERR the product of the lengths of both strings exceeds {MaxCells}";
-        }
-
-        call.Keys.AddUsedBytes(cells * sizeof(ushort));
+        Call.Require(
+            !options.Contains("LEN") || !options.Contains("IDX"),
+            "ERR If you want both the length and indexes, please just use IDX."
+        );
         List<Match> matches = FindMatches(first, second);
         int length = matches.Sum(static match => match.Length);
-        if (!wantsRanges)
+        if (options.Contains("LEN"))
         {
-            return wantsLength
-                ? call.Integer(length)
-                : call.Value([
-                    .. Enumerable
-                        .Reverse(matches)
-                        .SelectMany(match => first[match.First..(match.First + match.Length)]),
-                ]);
+            call.Reply.Integer(length);
         }
+        else if (options.Contains("IDX"))
+        {
+            matches.RemoveAll(match => match.Length < minLength);
+            call.Reply.Map(2);
+            call.Reply.Bulk("matches");
+            call.Reply.Array(matches.Count);
+            matches.ForEach(match => match.WriteTo(call.Reply, options.Contains("WITHMATCHLEN")));
+            call.Reply.Bulk("len");
+            call.Reply.Integer(length);
+        }
+        else
+        {
+            matches.Reverse();
+            call.Reply.Bulk(matches.SelectMany(match => first[match.First..(match.First + match.Length)]).ToArray());
+        }
+    }
 
-        matches.RemoveAll(match => match.Length < minLength);
-        call.Reply.Map(2);
-        call.Reply.Bulk("matches");
-        call.Reply.Array(matches.Count);
-        matches.ForEach(match => match.WriteTo(call.Reply, wantsRangeLengths));
-        call.Reply.Bulk("len");
-        return call.Integer(length);
+    private static byte[] StringOf(KeySpace keys, string key)
+    {
+        bool isString = CollectionValues.KindOf(keys.Find(key)?.ContentType) == ValueKind.String;
+        Call.Require(isString, "ERR The specified keys must contain string values");
+        return keys.ValueOf(key) ?? [];
     }
 
     // Returns the contiguous parts of the subsequence, the last one first.
     private static List<Match> FindMatches(byte[] first, byte[] second)
     {
-        var lengths = new ushort[first.Length + 1, second.Length + 1]; // of the subsequences of all beginnings
+        ushort[,] lengths = FindLengths(first, second);
+        var matches = new List<Match>();
+        int i = first.Length;
+        int j = second.Length;
+        while (i > 0 && j > 0)
+        {
+            int common = 0;
+            while (i > 0 && j > 0 && first[i - 1] == second[j - 1])
+            {
+                i--;
+                j--;
+                common++;
+            }
+
+            if (common > 0)
+            {
+                matches.Add(new Match(i, j, common));
+            }
+            else if (lengths[i - 1, j] > lengths[i, j - 1])
+            {
+                i--;
+            }
+            else
+            {
+                j--;
+            }
+        }
+
+        return matches;
+    }
+
+    // The cell [i, j] has the length of the subsequence for the first i and the first j bytes.
+    private static ushort[,] FindLengths(byte[] first, byte[] second)
+    {
+        if ((first.Length + 1L) * (second.Length + 1L) > MaxCells)
+        {
+            throw new CommandException($"ERR the product of the lengths of both strings exceeds {MaxCells}");
+        }
+
+        var lengths = new ushort[first.Length + 1, second.Length + 1];
         for (int i = 1; i <= first.Length; i++)
         {
             for (int j = 1; j <= second.Length; j++)
@@ -85,26 +118,7 @@ internal static class CommonSubsequence
             }
         }
 
-        var matches = new List<Match>();
-        for ((int i, int j) = (first.Length, second.Length); i > 0 && j > 0; )
-        {
-            int common = 0;
-            while (i > 0 && j > 0 && first[i - 1] == second[j - 1])
-            {
-                (i, j, common) = (i - 1, j - 1, common + 1);
-            }
-
-            if (common > 0)
-            {
-                matches.Add(new Match(i, j, common));
-            }
-            else
-            {
-                (i, j) = lengths[i - 1, j] > lengths[i, j - 1] ? (i - 1, j) : (i, j - 1);
-            }
-        }
-
-        return matches;
+        return lengths;
     }
 
     private readonly record struct Match(int First, int Second, int Length)

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Unicode;
+using System.Web;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Redis.Protocol;
 
@@ -43,9 +44,12 @@ internal static class Databases
     {
         bool isNumber = Numbers.TryParse(argument, out long number);
         database = (int)number;
-        return !isNumber ? Errors.NoInteger
-            : number is < 0 or >= Count ? Errors.NoDatabase
-            : null;
+        if (!isNumber)
+        {
+            return Errors.NoInteger;
+        }
+
+        return number is < 0 or >= Count ? Errors.NoDatabase : null;
     }
 
     /// <summary>
@@ -70,9 +74,14 @@ internal static class Databases
         var stored = new StringBuilder(BinaryPrefixOf(database));
         foreach (byte next in key)
         {
-            _ = next is > (byte)' ' and <= (byte)'~' and not (byte)'%'
-                ? stored.Append((char)next)
-                : stored.Append(CultureInfo.InvariantCulture, $"%{next:X2}");
+            if (next is > (byte)' ' and <= (byte)'~' and not (byte)'%')
+            {
+                stored.Append((char)next);
+            }
+            else
+            {
+                stored.Append(CultureInfo.InvariantCulture, $"%{next:X2}");
+            }
         }
 
         return stored.Length > KeyRules.MaxBytes ? null : stored.ToString();
@@ -84,46 +93,33 @@ internal static class Databases
     /// </summary>
     public static byte[]? FromStored(int database, string stored)
     {
-        (string plain, string binary) = (PrefixOf(database), BinaryPrefixOf(database));
-        byte[]? key =
-            stored.StartsWith(binary, StringComparison.Ordinal) ? Decode(stored.AsSpan(binary.Length))
-            : stored.StartsWith(plain, StringComparison.Ordinal) ? Encoding.UTF8.GetBytes(stored[plain.Length..])
-            : null;
+        string plainPrefix = PrefixOf(database);
+        if (!stored.StartsWith(plainPrefix, StringComparison.Ordinal))
+        {
+            return null;
+        }
+
+        // The decoder for URLs would turn a plus sign into a blank.
+        string binaryPrefix = BinaryPrefixOf(database);
+        byte[] key = stored.StartsWith(binaryPrefix, StringComparison.Ordinal)
+            ? HttpUtility.UrlDecodeToBytes(stored[binaryPrefix.Length..].Replace("+", "%2B", StringComparison.Ordinal))
+            : Encoding.UTF8.GetBytes(stored[plainPrefix.Length..]);
 
         // HTTP clients can store any key below these prefixes.
-        return key is not null && ToStored(database, key) == stored ? key : null;
+        return ToStored(database, key) == stored ? key : null;
     }
 
     /// <summary>
     /// Returns the key that the clients of its database know; <see langword="null"/> if no database has the stored key.
     /// </summary>
-    public static byte[]? FromStored(string stored) =>
-        stored.StartsWith(Reserved, StringComparison.Ordinal)
-            ? Enumerable
-                .Range(0, Count)
-                .Reverse()
-                .Select(database => FromStored(database, stored))
-                .FirstOrDefault(static key => key is not null)
-            : Encoding.UTF8.GetBytes(stored);
-
-    private static byte[] Decode(ReadOnlySpan<char> text)
+    public static byte[]? FromStored(string stored)
     {
-        var key = new List<byte>(text.Length);
-        for (int i = 0; i < text.Length; i++)
+        if (!stored.StartsWith(Reserved, StringComparison.Ordinal))
         {
-            byte escaped = 0;
-            bool isEscape =
-                text[i..] is ['%', _, _, ..]
-                && byte.TryParse(
-                    text.Slice(i + 1, 2),
-                    NumberStyles.AllowHexSpecifier,
-                    CultureInfo.InvariantCulture,
-                    out escaped
-                );
-            key.Add(isEscape ? escaped : (byte)text[i]);
-            i += isEscape ? 2 : 0;
+            return Encoding.UTF8.GetBytes(stored);
         }
 
-        return [.. key];
+        IEnumerable<byte[]?> keys = Enumerable.Range(0, Count).Select(database => FromStored(database, stored));
+        return keys.FirstOrDefault(static key => key is not null);
     }
 }

@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Entries;
+
 namespace Diststore.Server.Redis.Commands;
 
 /// <summary>
@@ -10,67 +12,107 @@ internal static class Glob
     /// </summary>
     public const int MaxBytes = 256;
 
+    private const int BytesBetweenTimeChecks = 4096;
+
     /// <summary>Returns the error for a pattern that is too long, or null.</summary>
     public static string? Check(byte[] pattern) =>
         pattern.Length > MaxBytes ? $"ERR a pattern may have at most {MaxBytes} bytes" : null;
 
     /// <summary>Returns the bytes with which every match begins.</summary>
-    public static ReadOnlySpan<byte> PrefixOf(ReadOnlySpan<byte> pattern) =>
-        pattern.IndexOfAny("*?[\\"u8) is >= 0 and int end ? pattern[..end] : pattern;
+    public static ReadOnlySpan<byte> PrefixOf(ReadOnlySpan<byte> pattern)
+    {
+        int end = pattern.IndexOfAny("*?[\\"u8);
+        return end < 0 ? pattern : pattern[..end];
+    }
 
     /// <summary>
     /// Returns whether the whole text matches. Only the last <c>*</c> is tried again, so no pattern takes exponential
-    /// time.
+    /// time. A text of megabytes can still take seconds, so a command passes <paramref name="keys"/> for its time limit.
     /// </summary>
-    public static bool Matches(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> text)
+    public static bool Matches(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> text, KeySpace? keys = null)
     {
-        int at = 0,
-            index = 0;
-        (int At, int Index) star = (-1, 0);
-        while (index < text.Length)
+        int patternAt = 0;
+        int textAt = 0;
+        int patternAfterStar = -1;
+        int textAfterStar = 0;
+        while (textAt < text.Length)
         {
-            if (at < pattern.Length && pattern[at] == '*')
+            if (pattern[patternAt..] is [(byte)'*', ..])
             {
-                star = (++at, index);
+                patternAt++;
+                patternAfterStar = patternAt;
+                textAfterStar = textAt;
             }
-            else if (at < pattern.Length && MatchesOne(pattern, ref at, text[index]))
+            else if (patternAt < pattern.Length && MatchesOne(pattern, ref patternAt, text[textAt]))
             {
-                index++;
+                textAt++;
             }
-            else if (star.At < 0)
+            else if (patternAfterStar < 0 || patternAfterStar == pattern.Length)
             {
-                return false;
+                return patternAfterStar >= 0; // a star at the end takes all the rest
             }
             else
             {
-                (at, index) = (star.At, ++star.Index);
+                // The last star takes one more byte.
+                textAfterStar++;
+                textAt = textAfterStar;
+                patternAt = patternAfterStar;
+                if (textAt % BytesBetweenTimeChecks == 0)
+                {
+                    keys?.CheckTime();
+                }
             }
         }
 
-        return !pattern[at..].ContainsAnyExcept((byte)'*');
+        return !pattern[patternAt..].ContainsAnyExcept((byte)'*');
     }
 
     // Moves to the next element of the pattern.
     private static bool MatchesOne(ReadOnlySpan<byte> pattern, ref int at, byte next)
     {
-        byte first = pattern[at++];
-        if (first != '[')
+        byte first = pattern[at];
+        at++;
+        if (first == '[')
         {
-            return first == '?' || (first == '\\' && at < pattern.Length ? pattern[at++] : first) == next;
+            return MatchesClass(pattern, ref at, next);
         }
 
-        bool isNegated = at < pattern.Length && pattern[at] == '^',
-            isFound = false;
-        for (at += isNegated ? 1 : 0; at < pattern.Length && pattern[at] != ']'; at++)
+        if (first == '\\' && at < pattern.Length)
         {
-            (byte from, byte to, int skipped) = pattern[at..] switch
+            at++;
+            return pattern[at - 1] == next;
+        }
+
+        return first == '?' || first == next;
+    }
+
+    // Moves behind the closing bracket. As in Redis, the end of the pattern also closes the class.
+    private static bool MatchesClass(ReadOnlySpan<byte> pattern, ref int at, byte next)
+    {
+        bool isNegated = pattern[at..] is [(byte)'^', ..];
+        if (isNegated)
+        {
+            at++;
+        }
+
+        bool isFound = false;
+        while (at < pattern.Length && pattern[at] != ']')
+        {
+            switch (pattern[at..])
             {
-                [(byte)'\\', byte escaped, ..] => (escaped, escaped, 1),
-                [byte low, (byte)'-', byte high, ..] => (Math.Min(low, high), Math.Max(low, high), 2),
-                _ => (pattern[at], pattern[at], 0),
-            };
-            isFound |= from <= next && next <= to;
-            at += skipped;
+                case [(byte)'\\', byte escaped, ..]:
+                    isFound |= next == escaped;
+                    at += 2;
+                    break;
+                case [byte from, (byte)'-', byte to, ..]:
+                    isFound |= Math.Min(from, to) <= next && next <= Math.Max(from, to);
+                    at += 3;
+                    break;
+                default:
+                    isFound |= next == pattern[at];
+                    at++;
+                    break;
+            }
         }
 
         at = Math.Min(at + 1, pattern.Length);

@@ -1,145 +1,230 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Formats;
 using Diststore.Server.Redis.Protocol;
+using static Diststore.Server.Redis.Commands.CommandKind;
+using static Diststore.Server.Redis.Commands.CommandTraits;
 
 namespace Diststore.Server.Redis.Commands;
 
-/// <summary>The commands for keys of any type, and for their expiry.</summary>
+/// <summary>
+/// The commands for keys of any type, and for their expiry. Only COPY needs the pages of a paged key. The others work
+/// on its root.
+/// </summary>
 internal static class KeyCommands
 {
-    public static string? Count(Call call) =>
-        call.Integer(call.Command.Keys.Count(key => call.Keys.Find(key) is not null));
+    private const CommandKind Write = CommandKind.Write;
+    private const string SameKey = "ERR source and destination objects are the same";
 
-    public static string? Delete(Call call) => call.Integer(call.Command.Keys.Count(call.Keys.Delete));
-
-    public static string? Type(Call call)
-    {
-        call.Reply.Status(call.Keys.Find(call.Key) is null ? "none" : CollectionValues.NameOf(call.KindOf(call.Key)));
-        return null;
-    }
-
-    public static string? Rename(Call call, bool replaces)
-    {
-        if (call.Keys.Find(call.Key) is null)
+    public static readonly CommandInfo[] Rows =
+    [
+        new("exists", -2, Read, CountExisting, KeySpec: KeySpec.All),
+        new("touch", -2, Read, CountExisting, KeySpec: KeySpec.All),
+        new("type", 2, Read, TypeOf),
+        new("del", -2, Write, Delete, KeySpec: KeySpec.All),
+        new("unlink", -2, Write, Delete, KeySpec: KeySpec.All),
+        new("rename", 3, Write, Rename, ReadsValues, KeySpec.Two),
+        new("renamenx", 3, Write, RenameIfAbsent, ReadsValues, KeySpec.Two),
+        new("move", 3, Write, MoveToDatabase, ReadsValues, new KeySpec(First: 1, Count: 2, Step: 0))
         {
-            return "ERR no such key";
+            SecondKeyDatabase = static arguments => DatabaseOrNull(arguments[2]),
+        },
+        new("copy", -3, Write, Copy, Pages | Grows, KeySpec.Two) { SecondKeyDatabase = DatabaseOfCopy },
+        new("expire", -3, Write, static call => Expire(call, TimeUnit.Seconds), ReadsValues),
+        new("pexpire", -3, Write, static call => Expire(call, TimeUnit.Milliseconds), ReadsValues),
+        new("expireat", -3, Write, static call => Expire(call, TimeUnit.UnixSeconds), ReadsValues),
+        new("pexpireat", -3, Write, static call => Expire(call, TimeUnit.UnixMilliseconds), ReadsValues),
+        new("persist", 2, Write, static call => call.Reply.Integer(Persist(call)), ReadsValues),
+        new("ttl", 2, ReadAtPrimary, static call => GetExpiry(call, TimeUnit.Seconds)),
+        new("pttl", 2, ReadAtPrimary, static call => GetExpiry(call, TimeUnit.Milliseconds)),
+        new("expiretime", 2, ReadAtPrimary, static call => GetExpiry(call, TimeUnit.UnixSeconds)),
+        new("pexpiretime", 2, ReadAtPrimary, static call => GetExpiry(call, TimeUnit.UnixMilliseconds)),
+    ];
+
+    /// <summary>Changes the expiry of the first key, which exists. Deletes the key if that time has passed.</summary>
+    public static void SetExpiry(Call call, DateTimeOffset? expiresAt)
+    {
+        if (expiresAt <= call.Keys.Now)
+        {
+            call.Keys.Delete(call.Key);
+            return;
         }
 
-        bool isMoved = call.Key != call.Command.Keys[1] && TryCopy(call, replaces) && call.Keys.Delete(call.Key);
-        return replaces ? call.Ok() : call.Integer(isMoved);
+        call.Keys.Put(call.Key, call.Keys.ValueOf(call.Key)!, call.Keys.Find(call.Key)!.ContentType, expiresAt);
     }
 
-    // The session has used the option DB for the second key.
-    public static string? Copy(Call call) =>
-        ReadCopyOptions(call.Command.Arguments, out _, out bool replaces)
-        ?? (
-            call.Key == call.Command.Keys[1]
-                ? "ERR source and destination objects are the same"
-                : call.Integer(TryCopy(call, replaces))
-        );
-
-    /// <summary>Reads the options of COPY. Returns the error, or null.</summary>
-    public static string? ReadCopyOptions(byte[][] arguments, out int? database, out bool replaces)
+    /// <summary>Removes the expiry of the first key. Returns whether it had one.</summary>
+    public static bool Persist(Call call)
     {
-        (database, replaces) = (null, false);
-        for (int i = 3; i < arguments.Length; i++)
+        bool expires = call.Keys.Find(call.Key)?.ExpiresAt is not null;
+        if (expires)
         {
-            string option = Call.Option(arguments[i]);
-            replaces |= option == "REPLACE";
-            if (option == "DB" && i + 1 < arguments.Length)
-            {
-                if (Databases.Parse(arguments[++i], out int number) is { } error)
-                {
-                    return error;
-                }
-
-                database = number;
-            }
-            else if (option != "REPLACE")
-            {
-                return Errors.Syntax;
-            }
+            SetExpiry(call, expiresAt: null);
         }
 
-        return null;
+        return expires;
     }
 
-    public static string? Expire(Call call, TimeUnit unit)
-    {
-        string[] options = [.. call.Command.Arguments.Skip(3).Select(Call.Option)];
-        (bool nx, bool xx, bool gt, bool lt) = (
-            options.Contains("NX"),
-            options.Contains("XX"),
-            options.Contains("GT"),
-            options.Contains("LT")
-        );
-        long at = 0;
-        string? error =
-            Array.FindIndex(options, static option => option is not ("NX" or "XX" or "GT" or "LT"))
-                is >= 0
-                    and int unknown
-                ? $"ERR Unsupported option {Errors.ToShortText(call[3 + unknown])}"
-            : nx && (xx || gt || lt) ? "ERR NX and XX, GT or LT options at the same time are not compatible"
-            : gt && lt ? "ERR GT and LT options at the same time are not compatible"
-            : call.ReadExpiry(2, unit, mustBePositive: false, out at);
-        if (error is not null)
-        {
-            return error;
-        }
+    private static void CountExisting(Call call) =>
+        call.Reply.Integer(call.Command.Keys.Count(key => call.Keys.Find(key) is not null));
 
-        // A key without an expiry lives longest.
-        EntryHead? head = call.Keys.Find(call.Key);
-        long? current = head?.ExpiresAt?.ToUnixTimeMilliseconds();
-        if (
-            head is null
-            || (nx && current is not null)
-            || (xx && current is null)
-            || (gt && !(at > current))
-            || (lt && at >= current)
-        )
-        {
-            return call.Integer(false);
-        }
+    private static void Delete(Call call) => call.Reply.Integer(call.Command.Keys.Count(call.Keys.Delete));
 
-        call.Put(call.Key, call.Keys.ValueOf(call.Key)!, head.ContentType, at);
-        return call.Integer(true);
-    }
-
-    public static string? Persist(Call call)
-    {
-        if (call.Keys.Find(call.Key) is not { ExpiresAt: not null } head)
-        {
-            return call.Integer(false);
-        }
-
-        call.Put(call.Key, call.Keys.ValueOf(call.Key)!, head.ContentType, null);
-        return call.Integer(true);
-    }
-
-    /// <summary>Returns the expiry; -2 for a missing key, -1 for one that does not expire.</summary>
-    public static string? Expiry(Call call, TimeUnit unit)
+    private static void TypeOf(Call call)
     {
         EntryHead? head = call.Keys.Find(call.Key);
-        if (head?.ExpiresAt?.ToUnixTimeMilliseconds() is not { } at)
-        {
-            return call.Integer(head is null ? -2 : -1);
-        }
-
-        long milliseconds = unit is TimeUnit.Seconds or TimeUnit.Milliseconds ? at - call.Now : at;
-        return call.Integer(
-            unit is TimeUnit.Seconds or TimeUnit.UnixSeconds ? (milliseconds + 500) / 1000 : milliseconds
-        );
+        call.Reply.Status(head is null ? "none" : CollectionValues.NameOf(CollectionValues.KindOf(head.ContentType)));
     }
 
-    private static bool TryCopy(Call call, bool replaces)
+    private static void Rename(Call call)
+    {
+        Call.Require(call.Keys.Find(call.Key) is not null, "ERR no such key");
+        TryMove(call, replaces: true);
+        call.Reply.Ok();
+    }
+
+    private static void RenameIfAbsent(Call call)
+    {
+        Call.Require(call.Keys.Find(call.Key) is not null, "ERR no such key");
+        call.Reply.Integer(TryMove(call, replaces: false));
+    }
+
+    // The second key is the first one in the other database.
+    private static void MoveToDatabase(Call call)
+    {
+        RequireDatabase(call[2]);
+        Call.Require(call.Key != call.Command.Keys[1], SameKey);
+        call.Reply.Integer(TryMove(call, replaces: false));
+    }
+
+    // The pages of a paged key stay where they are, because their keys have the id of the tree and not the user's key.
+    private static bool TryMove(Call call, bool replaces)
     {
         string target = call.Command.Keys[1];
-        if (call.Keys.Find(call.Key) is not { } head || (!replaces && call.Keys.Find(target) is not null))
+        if (call.Key == target || FindSource(call, replaces) is not { } source)
         {
             return false;
         }
 
-        call.Keys.Put(target, call.Keys.ValueOf(call.Key)!, head.ContentType, head.ExpiresAt);
+        call.Keys.Put(target, call.Keys.ValueOf(call.Key)!, source.ContentType, source.ExpiresAt);
+        call.Keys.Delete(call.Key);
         return true;
+    }
+
+    private static void Copy(Call call)
+    {
+        bool replaces = false;
+        for (int i = 3; i < call.Count; i++)
+        {
+            if (call.OptionAt(i) == "DB")
+            {
+                i++;
+                RequireDatabase(call[i]);
+            }
+            else
+            {
+                Call.Require(call.OptionAt(i) == "REPLACE", Errors.Syntax);
+                replaces = true;
+            }
+        }
+
+        string target = call.Command.Keys[1];
+        Call.Require(call.Key != target, SameKey);
+        EntryHead? source = FindSource(call, replaces);
+        if (PagedValues.TreeOf(source?.ContentType) is not null)
+        {
+            call.Open(call.Key, CollectionValues.KindOf(source!.ContentType)).CopyTo(target);
+        }
+        else if (source is not null)
+        {
+            call.Keys.Put(target, call.Keys.ValueOf(call.Key)!, source.ContentType, source.ExpiresAt);
+        }
+
+        call.Reply.Integer(source is not null);
+    }
+
+    // Returns the first key; null if it does not exist, or if the second key exists and must stay.
+    private static EntryHead? FindSource(Call call, bool replaces) =>
+        replaces || call.Keys.Find(call.Command.Keys[1]) is null ? call.Keys.Find(call.Key) : null;
+
+    // The last option DB counts. The command reports invalid options when it runs.
+    private static int? DatabaseOfCopy(byte[][] arguments)
+    {
+        int at = Array.FindLastIndex(arguments, arguments.Length - 2, static argument => Call.Option(argument) == "DB");
+        return at >= 3 ? DatabaseOrNull(arguments[at + 1]) : null;
+    }
+
+    private static int? DatabaseOrNull(byte[] argument) =>
+        Databases.Parse(argument, out int database) is null ? database : null;
+
+    private static void RequireDatabase(byte[] argument)
+    {
+        if (Databases.Parse(argument, out _) is { } error)
+        {
+            throw new CommandException(error);
+        }
+    }
+
+    private static void Expire(Call call, TimeUnit unit)
+    {
+        HashSet<string> conditions = ReadConditions(call);
+        DateTimeOffset expiresAt = unit.ReadExpiry(call, index: 2, min: long.MinValue);
+        EntryHead? head = call.Keys.Find(call.Key);
+        bool isSet = head is not null && conditions.All(condition => IsMet(condition, head.ExpiresAt, expiresAt));
+        if (isSet)
+        {
+            SetExpiry(call, expiresAt);
+        }
+
+        call.Reply.Integer(isSet);
+    }
+
+    private static HashSet<string> ReadConditions(Call call)
+    {
+        var conditions = new HashSet<string>(StringComparer.Ordinal);
+        for (int i = 3; i < call.Count; i++)
+        {
+            string option = call.OptionAt(i);
+            if (option is not ("NX" or "XX" or "GT" or "LT"))
+            {
+                throw new CommandException($"ERR Unsupported option {Errors.ToShortText(call[i])}");
+            }
+
+            conditions.Add(option);
+        }
+
+        Call.Require(
+            !conditions.Contains("NX") || conditions.Count == 1,
+            "ERR NX and XX, GT or LT options at the same time are not compatible"
+        );
+        Call.Require(
+            !conditions.Contains("GT") || !conditions.Contains("LT"),
+            "ERR GT and LT options at the same time are not compatible"
+        );
+        return conditions;
+    }
+
+    // A key without an expiry lives longest.
+    private static bool IsMet(string condition, DateTimeOffset? current, DateTimeOffset wanted) =>
+        condition switch
+        {
+            "NX" => current is null,
+            "XX" => current is not null,
+            "GT" => wanted > current,
+            _ => current is null || wanted < current,
+        };
+
+    private static void GetExpiry(Call call, TimeUnit unit)
+    {
+        const int NoExpiry = -1;
+        const int NoKey = -2;
+        EntryHead? head = call.Keys.Find(call.Key);
+        if (head?.ExpiresAt is { } expiresAt)
+        {
+            call.Reply.Integer(unit.CountTo(call, expiresAt));
+        }
+        else
+        {
+            call.Reply.Integer(head is null ? NoKey : NoExpiry);
+        }
     }
 }

@@ -4,42 +4,55 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Commands;
 
 /// <summary>The arguments of SCAN and of its relatives.</summary>
-/// <param name="Cursor">Where to go on; 0 at the beginning.</param>
+/// <param name="Cursor">The position at which the scan continues; 0 at the beginning.</param>
 /// <param name="Pattern">The option MATCH.</param>
+/// <param name="Count">The option COUNT: about how many elements to examine. At least 1.</param>
 /// <param name="Type">The option TYPE in upper case, or null.</param>
 /// <param name="OmitsValues">The option NOVALUES.</param>
-internal readonly record struct ScanOptions(long Cursor, byte[] Pattern, string? Type = null, bool OmitsValues = false)
+internal readonly record struct ScanOptions(long Cursor, byte[] Pattern, long Count, string? Type, bool OmitsValues)
 {
-    /// <summary>Reads them. Returns the error, or null.</summary>
-    public static string? Read(byte[][] arguments, int cursorAt, out ScanOptions options)
+    private const int DefaultCount = 10;
+
+    /// <summary>Reads the cursor and the options behind it, or throws <see cref="CommandException"/>.</summary>
+    public static ScanOptions Read(byte[][] arguments, int cursorAt, bool allowsNoValues = false)
     {
-        bool isValid =
-            Utf8Parser.TryParse(arguments[cursorAt], out long cursor, out int read)
-            && read == arguments[cursorAt].Length
-            && cursor >= 0;
-        options = new ScanOptions(cursor, [(byte)'*']);
-        for (int i = cursorAt + 1; isValid && i < arguments.Length; i++)
+        var options = new ScanOptions(ReadCursor(arguments[cursorAt]), [(byte)'*'], DefaultCount, Type: null, OmitsValues: false);
+        bool scansKeys = cursorAt == 1; // the other scans name a key first
+        for (int i = cursorAt + 1; i < arguments.Length; i++)
         {
-            switch (Call.Option(arguments[i]), i + 1 < arguments.Length)
+            string option = Call.Option(arguments[i]);
+            if (allowsNoValues && option == "NOVALUES")
             {
-                case ("MATCH", true):
-                    options = options with { Pattern = arguments[++i] };
-                    break;
-                case ("TYPE", true) when cursorAt == 1:
-                    options = options with { Type = Call.Option(arguments[++i]) };
-                    break;
-                case ("NOVALUES", _) when Call.Option(arguments[0]) == "HSCAN":
-                    options = options with { OmitsValues = true };
-                    break;
-                case ("COUNT", true) when !Numbers.TryParse(arguments[i + 1], out _):
-                    return Errors.NoInteger;
-                case ("COUNT", true) when arguments[++i][0] >= '1':
-                    break;
-                default:
-                    return Errors.Syntax;
+                options = options with { OmitsValues = true };
+                continue;
             }
+
+            i++;
+            Call.Require(i < arguments.Length, Errors.Syntax);
+            options = option switch
+            {
+                "MATCH" => options with { Pattern = arguments[i] },
+                "COUNT" => options with { Count = ReadCount(arguments[i]) },
+                "TYPE" when scansKeys => options with { Type = Call.Option(arguments[i]) },
+                _ => throw new CommandException(Errors.Syntax),
+            };
         }
 
-        return isValid ? Glob.Check(options.Pattern) : "ERR invalid cursor";
+        return Glob.Check(options.Pattern) is { } error ? throw new CommandException(error) : options;
+    }
+
+    /// <summary>Reads a cursor, or throws <see cref="CommandException"/>.</summary>
+    public static long ReadCursor(byte[] argument)
+    {
+        bool isNumber = Utf8Parser.TryParse(argument, out long cursor, out int read) && read == argument.Length;
+        Call.Require(isNumber && cursor >= 0, "ERR invalid cursor");
+        return cursor;
+    }
+
+    private static long ReadCount(byte[] argument)
+    {
+        Call.Require(Numbers.TryParse(argument, out long count), Errors.NoInteger);
+        Call.Require(count > 0, Errors.Syntax);
+        return count;
     }
 }

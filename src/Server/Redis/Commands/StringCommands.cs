@@ -1,281 +1,342 @@
+using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Formats;
 using Diststore.Server.Redis.Protocol;
+using static Diststore.Server.Redis.Commands.CommandKind;
+using static Diststore.Server.Redis.Commands.CommandTraits;
 
 namespace Diststore.Server.Redis.Commands;
 
 /// <summary>The commands for strings. A string is the value as it is, so HTTP clients see the same bytes.</summary>
 internal static class StringCommands
 {
+    private const CommandKind Write = CommandKind.Write;
+    private const CommandTraits Updates = ReadsValues | Grows;
+
     // As for counters of the HTTP API.
     private const string NumberType = "text/plain";
 
-    public static string? Get(Call call) => call.Value(call.Keys.ValueOf(call.Key));
+    public static readonly CommandInfo[] Rows =
+    [
+        new("get", 2, Read, Get, ReadsValues),
+        new("mget", -2, Read, GetMany, ReadsValues, KeySpec.All),
+        new("strlen", 2, Read, static call => call.Reply.Integer(LengthOf(call))),
+        new("getrange", 4, Read, GetRange, ReadsValues),
+        new("substr", 4, Read, GetRange, ReadsValues),
+        new("lcs", -3, Read, CommonSubsequence.Evaluate, ReadsValues | Slow, KeySpec.Two),
+        new("set", -3, Write, Set, Grows) { ReadsValuesWith = HasGetOption },
+        new("setex", 4, Write, static call => SetExpiring(call, TimeUnit.Seconds), Grows),
+        new("psetex", 4, Write, static call => SetExpiring(call, TimeUnit.Milliseconds), Grows),
+        new("setnx", 3, Write, SetManyIfAbsent, Grows),
+        new("mset", -3, Write, SetMany, Grows, new KeySpec(First: 1, KeySpec.ToEnd, Step: 2)),
+        new("msetnx", -3, Write, SetManyIfAbsent, Grows, new KeySpec(First: 1, KeySpec.ToEnd, Step: 2)),
+        new("getset", 3, Write, GetAndSet, Updates),
+        new("getdel", 2, Write, GetAndDelete, ReadsValues | Removes),
+        new("getex", -2, Write, GetAndExpire, ReadsValues),
+        new("append", 3, Write, static call => Overwrite(call, LengthOf(call), call[2]), Updates),
+        new("setrange", 4, Write, SetRange, Updates),
+        new("incr", 2, Write, static call => Add(call, step: 1), Updates),
+        new("decr", 2, Write, static call => Add(call, step: -1), Updates),
+        new("incrby", 3, Write, static call => Add(call, call.IntegerAt(2)), Updates),
+        new("decrby", 3, Write, Subtract, Updates),
+        new("incrbyfloat", 3, Write, AddFloat, Updates),
+    ];
 
-    public static string? GetMany(Call call)
+    /// <summary>Replaces a key of any type with a string. Deletes the key if the expiry has passed.</summary>
+    public static void Replace(Call call, string key, byte[] value, DateTimeOffset? expiresAt = null)
     {
-        // A key can be named many times.
-        if (
-            call.Command.Keys.Sum(key => (long)(call.Keys.Find(key)?.ValueBytes ?? 0))
-            > Math.Max(Command.MaxBytes, call.Keys.MaxValueBytes)
-        )
+        RequireLength(call, value.Length);
+        if (expiresAt <= call.Keys.Now)
         {
-            return Errors.TooLarge;
+            call.Keys.Delete(key);
+            return;
         }
 
-        call.Reply.Array(call.Command.Keys.Length);
-        Array.ForEach(call.Command.Keys, key =>
-            call.Reply.BulkOrNull(call.KindOf(key) == ValueKind.String ? call.Keys.ValueOf(key) : null)
-        );
-        return null;
+        call.Keys.Put(key, value, contentType: null, expiresAt);
     }
 
-    public static string? Length(Call call) => call.Integer(call.Keys.Find(call.Key)?.ValueBytes ?? 0);
-
-    public static string? GetRange(Call call)
+    /// <summary>Changes the first key, which is a string or missing. It keeps its expiry and its media type.</summary>
+    public static void Update(Call call, byte[] value, string? typeIfNew = null)
     {
-        if (!Numbers.TryParse(call[2], out long start) || !Numbers.TryParse(call[3], out long end))
-        {
-            return Errors.NoInteger;
-        }
-
-        byte[] value = call.Keys.ValueOf(call.Key) ?? [];
-        long first = Math.Max(0, start < 0 ? value.Length + start : start);
-        long last = Math.Min(value.Length - 1, Math.Max(0, end < 0 ? value.Length + end : end));
-        call.Reply.Bulk(
-            first > last || (end < 0 && start < 0 && start > end)
-                ? []
-                : value.AsSpan((int)first, (int)(last - first + 1))
-        );
-        return null;
-    }
-
-    public static string? Set(Call call)
-    {
-        if ((ReadOptions(call, first: 3, out Options options) ?? call.CheckLength(call[2].Length)) is { } error)
-        {
-            return error;
-        }
-
-        if (options.Gets && call.KindOf(call.Key) != ValueKind.String)
-        {
-            return Errors.WrongType;
-        }
-
+        RequireLength(call, value.Length);
         EntryHead? head = call.Keys.Find(call.Key);
-        byte[]? former = options.Gets ? call.Keys.ValueOf(call.Key) : null;
-        bool stores = options.Condition is null || (options.Condition == "XX") == (head is not null);
-        if (stores)
+        bool keepsType = head is not null && PagedValues.TreeOf(head.ContentType) is null;
+        call.Keys.Put(call.Key, value, keepsType ? head!.ContentType : typeIfNew, head?.ExpiresAt);
+    }
+
+    /// <summary>Returns a copy of a value that may be changed. Zeros extend it to a minimum length.</summary>
+    public static byte[] CopyOf(Call call, byte[] value, long minBytes)
+    {
+        RequireLength(call, minBytes);
+        byte[] copy = new byte[Math.Max(value.Length, minBytes)];
+        value.CopyTo(copy, 0);
+        return copy;
+    }
+
+    /// <summary>
+    /// Returns a range of bytes or bits. Unlike in a list, a stop before the beginning stands for the first position.
+    /// </summary>
+    public static RankRange RangeOf(long start, long stop, long length)
+    {
+        bool isReversed = start < 0 && stop < start;
+        return isReversed ? default : RankRange.Of(start, Math.Max(stop, -length), length);
+    }
+
+    private static void RequireLength(Call call, long bytes)
+    {
+        if (bytes > call.Keys.MaxValueBytes)
         {
-            call.Put(
-                call.Key,
-                call[2],
-                null,
-                options.Expiry == "KEEPTTL" ? head?.ExpiresAt?.ToUnixTimeMilliseconds() : options.ExpiresAt
+            throw new CommandException(
+                $"ERR string exceeds maximum allowed size of {call.Keys.MaxValueBytes} bytes (Limits:MaxValueBytes)"
             );
         }
-
-        return options.Gets || !stores ? call.Value(former) : call.Ok();
     }
 
-    public static string? SetExpiring(Call call, TimeUnit unit)
-    {
-        if (
-            (call.ReadExpiry(2, unit, mustBePositive: true, out long at) ?? call.CheckLength(call[3].Length)) is
-            { } error
-        )
-        {
-            return error;
-        }
+    private static bool IsString(EntryHead? head) => CollectionValues.KindOf(head?.ContentType) == ValueKind.String;
 
-        call.Put(call.Key, call[3], null, at);
-        return call.Ok();
+    // Needs no value.
+    private static int LengthOf(Call call)
+    {
+        EntryHead? head = call.Keys.Find(call.Key);
+        Call.Require(IsString(head), Errors.WrongType);
+        return head?.ValueBytes ?? 0;
     }
 
-    public static string? SetMany(Call call) => CheckPairs(call) ?? PutPairs(call) ?? call.Ok();
+    private static void Get(Call call) => call.Reply.BulkOrNull(call.StringOf(call.Key));
 
-    public static string? SetManyIfAbsent(Call call) =>
-        CheckPairs(call)
-        ?? (
-            call.Command.Keys.Any(key => call.Keys.Find(key) is not null)
-                ? call.Integer(false)
-                : PutPairs(call) ?? call.Integer(true)
-        );
-
-    public static string? GetAndSet(Call call)
+    private static void GetMany(Call call)
     {
-        byte[]? former = call.Keys.ValueOf(call.Key);
-        return PutPairs(call) ?? call.Value(former);
+        call.Reply.Array(call.Command.Keys.Length);
+        foreach (string key in call.Command.Keys)
+        {
+            call.Reply.BulkOrNull(IsString(call.Keys.Find(key)) ? call.Keys.ValueOf(key) : null);
+        }
     }
 
-    public static string? GetAndDelete(Call call)
+    private static void GetRange(Call call)
     {
-        byte[]? former = call.Keys.ValueOf(call.Key);
-        call.Keys.Delete(call.Key);
-        return call.Value(former);
+        long start = call.IntegerAt(2);
+        long stop = call.IntegerAt(3);
+        byte[] value = call.StringOf(call.Key) ?? [];
+        RankRange range = RangeOf(start, stop, value.Length);
+        call.Reply.Bulk(value.AsSpan((int)range.First, (int)range.Count));
     }
 
-    public static string? GetAndExpire(Call call)
+    private static bool HasGetOption(byte[][] arguments)
     {
-        // Redis checks the time only if the key exists.
-        if (
-            ReadOptions(call, first: 2, out Options options) is { } error
-            && (error == Errors.Syntax || call.Keys.Find(call.Key) is not null)
-        )
+        foreach (byte[] argument in arguments.AsSpan(3))
         {
-            return error;
+            if (Ascii.EqualsIgnoreCase(argument, "GET"u8))
+            {
+                return true;
+            }
         }
 
-        byte[]? value = call.Keys.ValueOf(call.Key);
-        if (
-            call.Keys.Find(call.Key) is { } head
-            && (options.ExpiresAt is not null || (options.Expiry == "PERSIST" && head.ExpiresAt is not null))
-        )
-        {
-            call.Put(call.Key, value!, head.ContentType, options.ExpiresAt);
-        }
-
-        return call.Value(value);
+        return false;
     }
 
-    public static string? Append(Call call) =>
-        Overwrite(call, call.Keys.Find(call.Key)?.ValueBytes ?? 0, call[2]) ?? Length(call);
-
-    public static string? SetRange(Call call) =>
-        !Numbers.TryParse(call[2], out long offset) ? Errors.NoInteger
-        : offset < 0 ? "ERR offset is out of range"
-        : call[3].Length == 0 ? Length(call)
-        : Overwrite(call, Math.Min(offset, int.MaxValue), call[3]) ?? Length(call);
-
-    public static string? GetBit(Call call) =>
-        FindBit(call, out _, out int former, out int mask) ?? call.Integer((former & mask) != 0);
-
-    public static string? SetBit(Call call) =>
-        FindBit(call, out long offset, out int former, out int mask)
-        ?? (call[3] is [(byte)'0' or (byte)'1'] ? null : "ERR bit is not an integer or out of range")
-        ?? Overwrite(call, offset, [(byte)(call[3][0] == '1' ? former | mask : former & ~mask)])
-        ?? call.Integer((former & mask) != 0);
-
-    /// <summary>Adds the argument, or 1 without one. Subtracts it if <paramref name="sign"/> is -1.</summary>
-    public static string? Add(Call call, int sign)
+    private static void Set(Call call)
     {
-        long step = 1,
-            number = 0;
-        bool hasStep = call.Count == 2 || Numbers.TryParse(call[2], out step);
-        if (hasStep && sign < 0 && step == long.MinValue)
+        string? condition = null;
+        bool returnsFormer = false;
+        ExpiryOption expiry = default;
+        for (int i = 3; i < call.Count; i++)
         {
-            return "ERR decrement would overflow";
+            string option = call.OptionAt(i);
+            if (option == "GET")
+            {
+                returnsFormer = true;
+            }
+            else if (option is "NX" or "XX")
+            {
+                Call.Require(condition is null || condition == option, Errors.Syntax);
+                condition = option;
+            }
+            else
+            {
+                expiry = expiry.ReadNext(call, ref i, optionWithoutTime: "KEEPTTL");
+            }
         }
 
-        if (!hasStep || (call.Keys.ValueOf(call.Key) is { } value && !Numbers.TryParse(value, out number)))
+        DateTimeOffset? expiresAt = expiry.ReadTime(call);
+        if (expiry.Name == "KEEPTTL")
         {
-            return Errors.NoInteger;
+            expiresAt = call.Keys.Find(call.Key)?.ExpiresAt;
         }
 
-        if (Numbers.AddOrGetError(number, sign * step, out long sum) is { } error)
+        byte[]? former = returnsFormer ? call.StringOf(call.Key) : null;
+        bool stores = condition switch
         {
-            return error;
+            "NX" => call.Keys.Find(call.Key) is null,
+            "XX" => call.Keys.Find(call.Key) is not null,
+            _ => true,
+        };
+        if (stores)
+        {
+            Replace(call, call.Key, call[2], expiresAt);
         }
 
-        call.Update(IntegerValue.Format(sum), NumberType);
-        return call.Integer(sum);
+        if (stores && !returnsFormer)
+        {
+            call.Reply.Ok();
+        }
+        else
+        {
+            call.Reply.BulkOrNull(former);
+        }
     }
 
-    public static string? AddFloat(Call call)
+    private static void SetExpiring(Call call, TimeUnit unit)
     {
-        if (Numbers.AddOrGetError(call.Keys.ValueOf(call.Key) ?? "0"u8, call[2], out byte[] sum) is { } error)
+        Replace(call, call.Key, call[3], unit.ReadExpiry(call, index: 2));
+        call.Reply.Ok();
+    }
+
+    private static void SetMany(Call call)
+    {
+        RequirePairs(call);
+        ReplacePairs(call);
+        call.Reply.Ok();
+    }
+
+    private static void SetManyIfAbsent(Call call)
+    {
+        RequirePairs(call);
+        bool areAbsent = call.Command.Keys.All(key => call.Keys.Find(key) is null);
+        if (areAbsent)
         {
-            return error;
+            ReplacePairs(call);
         }
 
-        call.Update(sum, NumberType);
-        return call.Value(sum);
+        call.Reply.Integer(areAbsent);
     }
 
     // Redis finds this only when the command runs, so it does not abort a transaction.
-    private static string? CheckPairs(Call call) => call.Count % 2 == 0 ? Errors.Arity(call.Info.Name) : null;
-
-    private static string? PutPairs(Call call)
+    private static void RequirePairs(Call call)
     {
-        string[] keys = call.Command.Keys;
-        string? error = call.CheckLength(Enumerable.Range(0, keys.Length).Max(i => call[2 + (2 * i)].Length));
-        for (int i = 0; error is null && i < keys.Length; i++)
+        if (call.Count % 2 == 0)
         {
-            call.Put(keys[i], call[2 + (2 * i)], null, null);
+            throw new CommandException(Errors.Arity(call.Info.Name));
         }
-
-        return error;
     }
 
-    private static string? Overwrite(Call call, long offset, byte[] bytes)
+    private static void ReplacePairs(Call call)
     {
-        if (call.CheckLength(offset + bytes.Length) is { } error)
+        for (int i = 0; i < call.Command.Keys.Length; i++)
         {
-            return error;
+            Replace(call, call.Command.Keys[i], call[2 + (2 * i)]);
+        }
+    }
+
+    private static void GetAndSet(Call call)
+    {
+        Get(call);
+        Replace(call, call.Key, call[2]);
+    }
+
+    private static void GetAndDelete(Call call)
+    {
+        Get(call);
+        call.Keys.Delete(call.Key);
+    }
+
+    private static void GetAndExpire(Call call)
+    {
+        ExpiryOption expiry = default;
+        for (int i = 2; i < call.Count; i++)
+        {
+            expiry = expiry.ReadNext(call, ref i, optionWithoutTime: "PERSIST");
         }
 
-        byte[] former = call.Keys.ValueOf(call.Key) ?? [];
-        byte[] value = new byte[Math.Max(former.Length, offset + bytes.Length)];
-        former.CopyTo(value, 0);
+        Get(call);
+        if (expiry.Name == "PERSIST")
+        {
+            KeyCommands.Persist(call);
+        }
+        else if (expiry.Name is not null && call.Keys.Find(call.Key) is not null)
+        {
+            KeyCommands.SetExpiry(call, expiry.ReadTime(call));
+        }
+    }
+
+    private static void SetRange(Call call)
+    {
+        long offset = call.IntegerAt(2);
+        Call.Require(offset >= 0, "ERR offset is out of range");
+        if (call[3].Length == 0)
+        {
+            call.Reply.Integer(LengthOf(call));
+            return;
+        }
+
+        // The minimum keeps the sum with the length from overflowing.
+        Overwrite(call, Math.Min(offset, int.MaxValue), call[3]);
+    }
+
+    private static void Overwrite(Call call, long offset, byte[] bytes)
+    {
+        byte[] value = CopyOf(call, call.StringOf(call.Key) ?? [], offset + bytes.Length);
         bytes.CopyTo(value, offset);
-        call.Update(value);
-        return null;
+        Update(call, value);
+        call.Reply.Integer(value.Length);
     }
 
-    // Bit 0 is the highest bit of the first byte.
-    private static string? FindBit(Call call, out long offset, out int former, out int mask)
+    private static void Subtract(Call call)
     {
-        bool isValid = Numbers.TryParse(call[2], out long bit) && bit is >= 0 and <= uint.MaxValue;
-        (offset, mask) = (bit >> 3, 0x80 >> (int)(bit & 7));
-        former = isValid && call.Keys.ValueOf(call.Key) is { } value && offset < value.Length ? value[offset] : 0;
-        return isValid ? null : "ERR bit offset is not an integer or out of range";
+        long step = call.IntegerAt(2);
+        Call.Require(step != long.MinValue, "ERR decrement would overflow");
+        Add(call, -step);
     }
 
-    // The options of SET, which begin at 3, and of GETEX. An option may be repeated, but not contradicted.
-    private static string? ReadOptions(Call call, int first, out Options options)
+    private static void Add(Call call, long step)
     {
-        options = default;
-        (int Index, TimeUnit Unit)? expiry = null;
-        for (int i = first; i < call.Count; i++)
+        Call.Require(Numbers.TryParse(call.StringOf(call.Key) ?? "0"u8, out long number), Errors.NoInteger);
+        if (Numbers.AddOrGetError(number, step, out long sum) is { } error)
         {
-            string option = Call.Option(call[i]);
-            TimeUnit? unit = option switch
+            throw new CommandException(error);
+        }
+
+        Update(call, IntegerValue.Format(sum), NumberType);
+        call.Reply.Integer(sum);
+    }
+
+    private static void AddFloat(Call call)
+    {
+        if (Numbers.AddOrGetError(call.StringOf(call.Key) ?? "0"u8, call[2], out byte[] sum) is { } error)
+        {
+            throw new CommandException(error);
+        }
+
+        Update(call, sum, NumberType);
+        call.Reply.Bulk(sum);
+    }
+
+    // The option of SET or GETEX that concerns the expiry. Redis reads its time only after all other options.
+    private readonly record struct ExpiryOption(string? Name, TimeUnit? Unit, int TimeAt)
+    {
+        // Moves the index to the option's last argument. An option may be repeated, but not contradicted.
+        public ExpiryOption ReadNext(Call call, ref int index, string optionWithoutTime)
+        {
+            string option = call.OptionAt(index);
+            Call.Require(Name is null || Name == option, Errors.Syntax);
+            if (option == optionWithoutTime)
+            {
+                return this with { Name = option };
+            }
+
+            TimeUnit unit = option switch
             {
                 "EX" => TimeUnit.Seconds,
                 "PX" => TimeUnit.Milliseconds,
                 "EXAT" => TimeUnit.UnixSeconds,
                 "PXAT" => TimeUnit.UnixMilliseconds,
-                _ => null,
+                _ => throw new CommandException(Errors.Syntax),
             };
-            if (first == 3 && option is "NX" or "XX" && (options.Condition ?? option) == option)
-            {
-                options = options with { Condition = option };
-            }
-            else if (first == 3 && option == "GET")
-            {
-                options = options with { Gets = true };
-            }
-            else if (
-                (unit is null ? option == (first == 3 ? "KEEPTTL" : "PERSIST") : i + 1 < call.Count)
-                && (options.Expiry ?? option) == option
-            )
-            {
-                options = options with { Expiry = option };
-                expiry = unit is null ? null : (++i, unit.Value);
-            }
-            else
-            {
-                return Errors.Syntax;
-            }
+            index++;
+            Call.Require(index < call.Count, Errors.Syntax);
+            return new ExpiryOption(option, unit, index);
         }
 
-        long at = 0;
-        string? error = expiry is var (index, counted)
-            ? call.ReadExpiry(index, counted, mustBePositive: true, out at)
-            : null;
-        options = options with { ExpiresAt = expiry is null ? null : at };
-        return error;
+        public DateTimeOffset? ReadTime(Call call) => Unit?.ReadExpiry(call, TimeAt);
     }
-
-    private readonly record struct Options(string? Condition, bool Gets, string? Expiry, long? ExpiresAt);
 }

@@ -16,6 +16,12 @@ internal static class Numbers
     private const NumberStyles FloatStyles =
         NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
 
+    // The limits within which Redis prints a score without an exponent.
+    private const double MaxPlainInteger = 1L << 62;
+    private const int MaxPlainZeros = 7;
+    private const int MaxPlainFractionDigits = 6;
+    private const int MaxPlainExponent = 3;
+
     /// <summary>Parses a signed 64-bit integer. Rejects a plus sign, blanks, leading zeros and -0.</summary>
     public static bool TryParse(ReadOnlySpan<byte> text, out long number)
     {
@@ -79,10 +85,13 @@ internal static class Numbers
         return null;
     }
 
-    /// <summary>Parses a number with a fraction, or an infinity. Returns null for any other text.</summary>
+    /// <summary>
+    /// Parses a number with a fraction, or an infinity. Returns null for any other text, and for a number that is too
+    /// large or too small for a double.
+    /// </summary>
     public static double? ParseFloat(ReadOnlySpan<byte> text)
     {
-        if (text.Length > MaxFloatBytes || text.ContainsAny(" \0"u8))
+        if (text.Length > MaxFloatBytes || text.Contains((byte)0))
         {
             return null;
         }
@@ -90,13 +99,64 @@ internal static class Numbers
         bool isNegative = text.StartsWith("-"u8);
         bool hasSign = isNegative || text.StartsWith("+"u8);
         ReadOnlySpan<byte> unsigned = hasSign ? text[1..] : text;
-        if (Ascii.EqualsIgnoreCase(unsigned, "inf"u8))
+        if (Ascii.EqualsIgnoreCase(unsigned, "inf"u8) || Ascii.EqualsIgnoreCase(unsigned, "infinity"u8))
         {
             return isNegative ? double.NegativeInfinity : double.PositiveInfinity;
         }
 
         bool isParsed = double.TryParse(text, FloatStyles, CultureInfo.InvariantCulture, out double number);
-        return isParsed && !double.IsNaN(number) ? number : null;
+        bool isTooSmall = number == 0 && text.TrimStart("+-0."u8) is [>= (byte)'1' and <= (byte)'9', ..];
+        return isParsed && double.IsFinite(number) && !isTooSmall ? number : null;
+    }
+
+    /// <summary>Returns the shortest text that identifies a number, in the notation of Redis 7.2.</summary>
+    public static string Format(double number)
+    {
+        if (double.IsNaN(number))
+        {
+            return "nan";
+        }
+
+        if (double.IsNegative(number))
+        {
+            return "-" + Format(-number);
+        }
+
+        if (double.IsInfinity(number))
+        {
+            return "inf";
+        }
+
+        if (double.IsInteger(number) && number <= MaxPlainInteger)
+        {
+            return ((long)number).ToString(CultureInfo.InvariantCulture);
+        }
+
+        // .NET finds the digits, but has other rules for the exponent.
+        string[] parts = number.ToString(CultureInfo.InvariantCulture).Split('E');
+        string digits = parts[0].Replace(".", "", StringComparison.Ordinal).TrimStart('0');
+        int exponent = parts.Length > 1 ? int.Parse(parts[1], CultureInfo.InvariantCulture) : 0;
+        int fractionDigits = parts[0].Split('.').ElementAtOrDefault(1)?.Length ?? 0;
+        return Format(digits.TrimEnd('0'), exponent + digits.Length - fractionDigits - 1);
+    }
+
+    // The exponent is that of the first digit.
+    private static string Format(string digits, int exponent)
+    {
+        int fractionDigits = digits.Length - 1 - exponent;
+        if (fractionDigits is <= 0 and >= -MaxPlainZeros)
+        {
+            return digits.PadRight(exponent + 1, '0');
+        }
+
+        if (fractionDigits > 0 && (fractionDigits <= MaxPlainFractionDigits || Math.Abs(exponent) <= MaxPlainExponent))
+        {
+            string padded = digits.PadLeft(fractionDigits + 1, '0');
+            return padded.Insert(padded.Length - fractionDigits, ".");
+        }
+
+        string mantissa = digits.Insert(1, ".").TrimEnd('.');
+        return string.Create(CultureInfo.InvariantCulture, $"{mantissa}e{exponent:+0;-0}");
     }
 
     private static bool TryParseDecimal(ReadOnlySpan<byte> text, out decimal number) =>

@@ -1,0 +1,181 @@
+using System.Globalization;
+
+namespace Diststore.Server.Tests.Redis;
+
+/// <summary>Draws commands for all types, valid and invalid, whose replies Redis defines.</summary>
+/// <remarks>
+/// In a form, a capital letter is a placeholder (see <see cref="Fill"/>), <c>(...)</c> is optional, <c>{...}</c> is
+/// repeated, and <c>a|b</c> is a choice. An underscore separates the arguments within these. A form that begins with
+/// <c>1:</c> or <c>2:</c> returns elements or pairs in any order. The keys l0, h0, s0, z0 and x0 are never replaced, so
+/// they cross the size of a page only by gaining and losing elements. All scores in x0 are 0.
+/// </remarks>
+/// <param name="random">The source of chance.</param>
+/// <param name="members">The number of different members.</param>
+/// <param name="longShare">The share of the members that are longer than the keys of inner pages.</param>
+internal sealed class RandomCommands(Random random, int members, double longShare)
+{
+    private const string Strings = """
+        GET K; MGET K K K; STRLEN K; GETRANGE K N N; SUBSTR K N N; SET K V; SET K V; SET K N (NX) (XX) (GET) (KEEPTTL)
+        SET K V (GET) EXAT T (KEEPTTL); SET K V PXAT U (NX); SET K V EX; SETNX K V; GETSET K V; GETDEL K
+        GETEX K (PERSIST); GETEX K EXAT T (PERSIST); MSET K V K V (V); MSETNX K V K V; APPEND K V; SETRANGE K O V
+        INCR K; DECR K; INCRBY K N; DECRBY K N; INCRBYFLOAT float I; INCRBYFLOAT K x; SETEX K -1 V; PSETEX K 0 V
+        LCS K K (LEN) (IDX) (WITHMATCHLEN); LCS K K IDX MINMATCHLEN N; GETBIT K N; SETBIT K O 0|1|1|2
+        SETBIT K 70|200|511 1; SETRANGE K O ÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿ; BITCOUNT K (N); BITCOUNT K N N (BIT|BYTE)
+        BITCOUNT K O 150|-9 BIT; BITPOS K 0|1|2 (N); BITPOS K 0|1 N N (BIT|BYTE|x); BITPOS K 0|1 O 150|-9 BIT
+        BITOP AND|OR|XOR|NOT|x K K (K); BITFIELD_RO K GET W Q (SET_W_Q_1); BITFIELD K GET W Q (GET)
+        BITFIELD K (OVERFLOW_SAT) SET|INCRBY W Q Y OVERFLOW WRAP|SAT|FAIL|FAIL|x SET|INCRBY W Q Y GET W Q
+        PFADD P ({M}); PFADD P {R}; PFCOUNT P (P); PFCOUNT K; PFMERGE P (P); DEL p1
+        """;
+
+    private const string Keys = """
+        EXISTS K C; TOUCH K; TYPE K|C; DEL K K; UNLINK K; RENAME K K; RENAMENX K K; COPY K K (REPLACE) (x)
+        COPY l0 l1 REPLACE; COPY h0 h1 REPLACE; COPY s0 s1 REPLACE; COPY z0|x0 z1 REPLACE; RENAME l1|h1|s1|z1 K
+        COPY C a DB 1|1|16|x (REPLACE); MOVE K 0|1|1|16|x; EXPIREAT K T (NX) (XX) (GT) (LT); PEXPIREAT K U (GT)
+        EXPIREAT C 4000000000; EXPIRE K -5; PEXPIRE K 0|x; PERSIST K|C; EXPIRETIME K|C; PEXPIRETIME K|C
+        TTL none; PTTL none; PING (V); ECHO V; GET; NOSUCH N; WATCH K|C; UNWATCH; EXEC; DISCARD
+        EVAL return(redis.pcall('append',KEYS[1],7)) 1 K; EVAL return(ARGV[1]) N K
+        EVAL return(redis.call('rpush',KEYS[1],ARGV[1])+redis.call('lrem',KEYS[1],-1,ARGV[1])) 1 l0 M
+        """;
+
+    private const string Lists = """
+        LPUSH|RPUSH|LPUSHX|RPUSHX L M; LPOP|RPOP L (O); LLEN L; LINDEX L N; LRANGE L N N; LRANGE L 0 -1; LSET L N M
+        LINSERT L BEFORE|AFTER|AFTER|x M M; LREM L N M; LPOS L M (RANK_J) (COUNT_O) (MAXLEN_J); LTRIM l1 N N
+        LMOVE L L LEFT|RIGHT LEFT|RIGHT|RIGHT|x; RPOPLPUSH L L; LMPOP 2|2|2|0|3 L L LEFT|RIGHT (COUNT_O)
+        """;
+
+    private const string Hashes = """
+        HSET H M V (M); HMSET H M V; HSETNX H M V; HGET H M; HMGET H M M; HLEN H; HEXISTS H M; HSTRLEN H M; HDEL H M M
+        2:HGETALL H; 1:HKEYS H; 1:HVALS H; HINCRBY H M N; HINCRBYFLOAT H float I; HDEL H float
+        2:HSCAN H 0 COUNT 1000 (MATCH_G); HSCAN H x; HRANDFIELD H 0|x; 1:HRANDFIELD H 1000; HRANDFIELD none (N)
+        """;
+
+    private const string Sets = """
+        SADD S M (M); SREM S M M; SCARD S; SISMEMBER S M; SMISMEMBER S M M; 1:SMEMBERS S; SMOVE S S M
+        1:SINTER|SUNION|SDIFF S (S) (S); SINTERSTORE|SUNIONSTORE|SDIFFSTORE s1 S (S); SINTERCARD 2|2|2|0|3 S S (LIMIT_O)
+        1:SSCAN S 0 COUNT 1000 (MATCH_G); SRANDMEMBER S 0|x; 1:SRANDMEMBER S 1000; SPOP S 0|-1; 1:SPOP s1 1000
+        """;
+
+    private const string SortedSets = """
+        ZADD Z F M (F_M); ZADD Z (NX) (XX) (GT) (LT) (CH) (INCR) F M; ZADD Z GT|LT CH F M; ZINCRBY Z F M; ZREM Z M M
+        ZCARD Z; ZSCORE Z M; ZMSCORE Z M M; ZRANK|ZREVRANK Z M; ZCOUNT Z B B; ZRANGE Z 0 -1 WITHSCORES
+        ZRANGE Z N N (REV) (WITHSCORES); ZRANGE Z B B BYSCORE (REV) (LIMIT_J_J) (WITHSCORES); ZRANGE Z 0 1 LIMIT 0 1
+        ZREVRANGE Z N N (WITHSCORES); ZRANGEBYSCORE|ZREVRANGEBYSCORE Z B B (WITHSCORES) (LIMIT_J_J)
+        ZRANGESTORE z1 Z N N (REV); ZRANGESTORE z1 Z B B BYSCORE (REV) (LIMIT_J_J); ZPOPMIN|ZPOPMAX Z (O)
+        ZMPOP 2|2|2|0|3 Z Z MIN|MAX (COUNT_O); ZREMRANGEBYSCORE z1 B B; ZREMRANGEBYRANK z1 N N
+        ZUNION|ZINTER 2 Z Z|Z|S (WEIGHTS_2_1|3|x) (AGGREGATE_MIN|MAX|SUM) (WITHSCORES); ZDIFF 2 Z Z|S (WITHSCORES)
+        ZUNIONSTORE|ZINTERSTORE z1 2|2|2|0|3 Z Z|Z|S (WEIGHTS_1_2) (AGGREGATE_MIN|MAX); ZDIFFSTORE z1 2 Z|S Z
+        ZINTERCARD 2 Z Z|S (LIMIT_O); 2:ZSCAN Z 0 COUNT 1000 (MATCH_G); ZRANDMEMBER Z 0|x; 1:ZRANDMEMBER Z 1000
+        ZLEXCOUNT x0 E E; ZRANGEBYLEX|ZREVRANGEBYLEX x0 E E (LIMIT_J_J); ZRANGE x0 E E BYLEX (REV) (LIMIT_J_J)
+        ZRANGESTORE z1 x0 E E BYLEX (REV); ZRANK x0 M
+        """;
+
+    private static readonly string[] AnyPhase = FormsOf(Strings, Keys, Lists, Hashes, Sets, SortedSets);
+
+    private static readonly string[] Growing = FormsOf(
+        "LPUSH|RPUSH l0 {M}; HSET h0 {M_V|M}; SADD s0 {M}; ZADD z0 {D_M}; ZADD x0 {0_M}"
+    );
+
+    private static readonly string[] Shrinking = FormsOf(
+        "LTRIM l0 O -1|-2|-9; LPOP|RPOP l0 9; LREM l0 0 M; HDEL h0 {M} {M}; HDEL h0 {M} {M}; SREM s0 {M} {M}",
+        "SREM s0 {M} {M}; ZREM z0|x0 {M}; ZREMRANGEBYRANK z0|x0 O J; ZREMRANGEBYSCORE z0 D D; ZREMRANGEBYLEX x0 E E"
+    );
+
+    /// <summary>The forms of all commands that are drawn.</summary>
+    public static IEnumerable<string> Forms => [.. AnyPhase, .. Growing, .. Shrinking];
+
+    /// <summary>Returns one command, a transaction, or a few commands in another database.</summary>
+    public IEnumerable<Drawn> Draw(bool isGrowing)
+    {
+        int dice = random.Next(100);
+        if (dice == 0)
+        {
+            // The replies of a transaction are compared as one, so each needs a defined order.
+            IEnumerable<Drawn> parts = random.GetItems(AnyPhase, 4).Select(Expand).Where(static part => part.GroupSize == 0);
+            return [new("MULTI"), .. parts, Expand("EXEC|EXEC|EXEC|DISCARD")];
+        }
+
+        if (dice == 1)
+        {
+            return [new("SELECT 1"), Expand("TYPE|EXPIRETIME|DEL K"), Expand("MOVE K 0"), new("SELECT 0")];
+        }
+
+        string[] ofPhase = isGrowing ? Growing : Shrinking;
+        return [Expand(Pick(dice < 25 ? ofPhase : AnyPhase))];
+    }
+
+    private static string[] FormsOf(params string[] texts) =>
+        string.Join(';', texts).Split([';', '\n'], StringSplitOptions.TrimEntries);
+
+    private Drawn Expand(string form)
+    {
+        int groupSize = form[1] == ':' ? form[0] - '0' : 0;
+        string[] words = form[(groupSize > 0 ? 2 : 0)..].Split(' ');
+        return new Drawn(string.Join(' ', words.SelectMany(ExpandWord)), groupSize);
+    }
+
+    private IEnumerable<string> ExpandWord(string word)
+    {
+        if (word[0] is '(' or '{')
+        {
+            int times = word[0] == '(' ? random.Next(3) / 2 : random.Next(1, members / 10);
+            return Enumerable.Repeat(word[1..^1], times).SelectMany(ExpandWord);
+        }
+
+        bool isName = word == "BITFIELD_RO";
+        return isName ? [word] : word.Split('_').Select(choices => Fill(Pick(choices.Split('|'))));
+    }
+
+    private string Fill(string word) =>
+        word switch
+        {
+            "K" => random.Next(10) == 0 ? Pick("l1", "h1", "s1", "z1") : Pick("a", "b", "c", "", "\u00ff\0", "redis/1/a"),
+            "C" => Pick("l0", "h0", "s0", "z0", "x0"),
+            "L" or "H" or "S" or "Z" => random.Next(20) == 0 ? Fill("K") : word.ToLowerInvariant() + Pick("0", "0", "1"),
+            "P" => Pick("p0", "p1"),
+            "M" => MemberOf(random.Next(members)),
+            "R" => Between(0, 1_000_000),
+            "V" => Pick("", "x", "hello", "7", "-1", "07", "\r\n\u0080"),
+
+            // Any integer, a small one, an offset, and one for a bit field.
+            "N" => Pick("0", "-1", Fill("J"), Fill("J"), Between(-members, members), Between(0, members), Fill("X")),
+            "X" => Pick("x", "+1", "9223372036854775807", "-9223372036854775807"),
+            "J" => Between(-4, 9),
+            "O" => Pick("0", "1", "1", "2", "2", "9", "-1", "x"),
+            "Y" => Pick(Fill("J"), Between(-300, 300), "4611686018427387904", "-4611686018427387904"),
+
+            // The width and the offset of a bit field.
+            "W" => Pick("u1", "i1", "u4", "i5", "u8", "i8", "i33", "u63", "i64", "i64", "u64"),
+            "Q" => Pick("0", "3", "13", "#0", "#1", "#2", "100", "-1"),
+
+            // Redis 7.0 prints 17 digits, so all fractions are exact in binary.
+            "D" => Between(-20, 20) + Pick("", "", ".5"),
+            "F" => Pick(Fill("D"), Fill("D"), Fill("D"), Fill("D"), "1e3", "inf", "-inf", "nan"),
+            "I" => Pick("1", "0.5", "-2.25", "0.75", "x"),
+
+            // Bounds of scores and of members, and a pattern.
+            "B" => Pick("-inf", "+inf", Fill("D"), Fill("D"), "(" + Fill("D"), "(" + Fill("F")),
+            "E" => Pick("-", "+", "[" + Fill("M"), "[" + Fill("M"), "(" + Fill("M"), "(" + Fill("M"), "x"),
+            "G" => Pick("*", "m*", "*1", "p*[2-5]?", "m[^1]*"),
+
+            // Times in seconds and in milliseconds, far away or past.
+            "T" => Pick("4000000000", "4000000001", "3999999999", "1", "0", "x"),
+            "U" => Fill("T") + "499",
+            _ => word,
+        };
+
+    // Long members differ only behind the part that inner pages hold.
+    private string MemberOf(int number) =>
+        number switch
+        {
+            0 => "",
+            1 => "\u00fe\0",
+            _ => (number < members * longShare ? new string('p', 260) : "m") + number,
+        };
+
+    private string Between(int min, int max) => random.Next(min, max + 1).ToString(CultureInfo.InvariantCulture);
+
+    private string Pick(params string[] words) => words[random.Next(words.Length)];
+
+    /// <summary>A command. If its reply has no defined order, that consists of groups of so many elements.</summary>
+    public readonly record struct Drawn(string Text, int GroupSize = 0);
+}
