@@ -116,6 +116,7 @@ internal sealed partial class ClusterConnection(
         client.Configure<ClientMessagingOptions>(messaging =>
         {
             messaging.ResponseTimeout = NodePool.CallTimeout;
+            messaging.MaxMessageBodySize = CallLimits.MaxMessageBytes;
 
             // A cancelled call still waits for the node's reply, because the node may have done the write anyway.
             messaging.WaitForCancellationAcknowledgement = true;

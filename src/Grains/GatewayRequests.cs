@@ -1,4 +1,3 @@
-using System.Buffers;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
@@ -17,7 +16,8 @@ internal sealed class GatewayRequests(int maxValueBytes)
     private const int FingerprintBytes = 32; // a SHA-256
     private const int MaxGatewayNameLength = 255;
 
-    private static readonly SearchValues<char> HexDigits = SearchValues.Create("0123456789abcdef");
+    // Far above any real time. The primary adds these times up, and the sum must not overflow.
+    private static readonly TimeSpan MaxClientTime = TimeSpan.FromDays(1);
 
     /// <summary>Checks a key.</summary>
     /// <exception cref="ArgumentException">The key is invalid.</exception>
@@ -82,6 +82,11 @@ internal sealed class GatewayRequests(int maxValueBytes)
                 $"the media type takes at most {MaxContentTypeLength} printable ASCII characters"
             );
         }
+
+        if (PagedValues.TreeOf(contentType) is not null)
+        {
+            throw new ArgumentException("only Redis commands can write the media type of a paged key");
+        }
     }
 
     /// <summary>
@@ -95,6 +100,11 @@ internal sealed class GatewayRequests(int maxValueBytes)
         if (transaction.IdempotencyToken is { } token && !IsValidIdempotencyToken(token))
         {
             throw new ArgumentException("the idempotency token is not valid");
+        }
+
+        if (transaction.ClientTime < TimeSpan.Zero || transaction.ClientTime > MaxClientTime)
+        {
+            throw new ArgumentException("the time of the client's previous run is not valid");
         }
 
         if (transaction.Commands is { } commands && !IsValidRun(commands, transaction))
@@ -222,12 +232,24 @@ internal sealed class GatewayRequests(int maxValueBytes)
             return false;
         }
 
-        return command.Parts is null || command.Parts.All(part => IsValidCommand(part) && part.Parts is null);
+        if (command.Parts is null)
+        {
+            return command.Versions is null;
+        }
+
+        // The keys of a transaction itself are the watched ones. Its work includes that of its parts.
+        return (command.Versions?.Length ?? 0) == command.Keys.Length
+            && command.Parts.All(part => IsValidCommand(part) && part.Parts is null && part.Work <= command.Work);
     }
 
     private bool IsValidCommand(Command? command)
     {
         if (command?.Arguments is null || command.Arguments.Length == 0 || command.Keys is null)
+        {
+            return false;
+        }
+
+        if (!Enum.IsDefined(command.Work) || command.Scope is { Database: < 0 } or { AllowedPrefix: null })
         {
             return false;
         }
@@ -238,10 +260,7 @@ internal sealed class GatewayRequests(int maxValueBytes)
             && command.Keys.All(static key => key is not null && KeyRules.FindError(key) is null);
     }
 
-    // token.Key is the key of the idempotency record: the one character that marks internal keys, and then a hash in
-    // hexadecimal digits.
     private static bool IsValidIdempotencyToken(IdempotencyToken token) =>
-        InternalKeys.IsIdempotencyRecord(token.Key)
-        && !token.Key.AsSpan(1).ContainsAnyExcept(HexDigits)
+        InternalKeys.IsWellFormedIdempotencyRecord(token.Key)
         && token.Fingerprint is { Length: FingerprintBytes };
 }

@@ -49,6 +49,10 @@ internal sealed class EntryReader : IDisposable
             ? new ValueTask<Entry?>(entry)
             : ReadFromEngineAsync(ColumnFamily.Entries, key);
 
+    /// <summary>Reads an entry on the caller's thread, which may wait for the disk.</summary>
+    public Entry? Read(string key) =>
+        _cache.TryGet(key, out Entry? entry) ? entry : _engine.Use(() => ReadFromDisk(ColumnFamily.Entries, key));
+
     /// <summary>
     /// Reads an entry without waiting. Returns false if the read needs a read thread, or if the store is closing. If
     /// the key has no entry, returns true and a null entry.

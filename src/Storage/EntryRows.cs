@@ -141,5 +141,5 @@ internal sealed class EntryRows(Engine engine)
         new(head.Key, value, head.ContentType, head.Version, head.ExpiresAt);
 
     private StoreFailedException MissingValue(string key) =>
-        engine.Fail("reading", $"the value of key '{key}' is missing", isDamage: true);
+        engine.Fail("reading", $"the value of key '{InternalKeys.NameOf(key)}' is missing", isDamage: true);
 }

@@ -251,12 +251,12 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
 
         void OnMissing(KeyVersion version)
         {
-            if (InternalKeys.IsInternal(version.Key))
+            if (!InternalKeys.IsInDigest(version.Key))
             {
                 return;
             }
 
-            string keyAsJson = JsonSerializer.Serialize(version.Key, QuarantineJson.Default.String);
+            string keyAsJson = JsonSerializer.Serialize(InternalKeys.NameOf(version.Key), QuarantineJson.Default.String);
             file.WriteLine(keyAsJson);
             missingCount++;
             if (firstMissingKeys.Count < RepairAttempt.MaxNamed)

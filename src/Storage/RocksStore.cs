@@ -341,6 +341,12 @@ public sealed partial class RocksStore : IStore, IQuarantine
     public ValueTask<Entry?> ReadAsync(string key) => _reader.ReadAsync(key);
 
     /// <inheritdoc/>
+    public Entry? Read(string key) => _reader.Read(key);
+
+    /// <inheritdoc/>
+    public HeadPage ScanHeads(HeadScan scan) => _engine.Use(() => _scanner.ScanHeads(scan));
+
+    /// <inheritdoc/>
     public bool TryRead(string key, out Entry? entry) => _reader.TryRead(key, out entry);
 
     /// <inheritdoc/>

@@ -1,7 +1,6 @@
 using System.Runtime.InteropServices;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Model.Stores;
 using Diststore.Core.Storage;
 using Diststore.Storage.Bindings;
 
@@ -23,14 +22,6 @@ internal sealed class RowBatch : IDisposable
     // The new header of each key that this batch changes; null for a removed key. The engine cannot supply these
     // headers, because it shows the changes only after this batch is written.
     private readonly Dictionary<string, RowHeader?> _changedHeaders;
-
-    // The amounts that this batch adds to the counts and to the digest in the store's state.
-    private long _entriesDelta;
-    private long _liveBytesDelta;
-    private long _digestDelta;
-    private long _idempotencyRecordsDelta;
-    private long _shortIdempotencyRecordsDelta;
-    private long _shortIdempotencyBytesDelta;
 
     /// <param name="engine">The engine that the batch is written to.</param>
     /// <param name="reusedHeaders">
@@ -60,23 +51,8 @@ internal sealed class RowBatch : IDisposable
 
     public bool IsEmpty => Bytes == 0;
 
-    /// <summary>
-    /// Returns a copy of <paramref name="next"/> with new counts and a new digest. Each new value is the value in
-    /// <paramref name="old"/> plus the change that this batch makes.
-    /// </summary>
-    public StoreState WithCounts(StoreState next, StoreState old) =>
-        next with
-        {
-            Entries = old.Entries + _entriesDelta,
-            LiveBytes = old.LiveBytes + _liveBytesDelta,
-            Digest = old.Digest + _digestDelta,
-            Idempotency = next.Idempotency with { Count = old.Idempotency.Count + _idempotencyRecordsDelta },
-            ShortIdempotency = next.ShortIdempotency with
-            {
-                Count = old.ShortIdempotency.Count + _shortIdempotencyRecordsDelta,
-            },
-            ShortIdempotencyBytes = old.ShortIdempotencyBytes + _shortIdempotencyBytesDelta,
-        };
+    /// <summary>The amounts that this batch adds to the counts and to the digest in the store's state.</summary>
+    public EntryCounts Counts { get; } = new();
 
     /// <summary>Replaces the entry of a key. Does not compare versions.</summary>
     /// <param name="entry">The new entry.</param>
@@ -116,7 +92,7 @@ internal sealed class RowBatch : IDisposable
         }
         else
         {
-            AddToCounts(entry.Key, sign: 1, liveBytes, hash);
+            Counts.Add(entry.Key, sign: 1, liveBytes, hash);
         }
 
         long? expiry = entry.IsTombstone ? null : entry.ExpiresAt?.UtcTicks;
@@ -233,7 +209,7 @@ internal sealed class RowBatch : IDisposable
         }
         else
         {
-            AddToCounts(key, sign: -1, old.LiveBytes, old.Hash);
+            Counts.Add(key, sign: -1, old.LiveBytes, old.Hash);
         }
 
         if (old.HasSeparateValue && !keepValueRow)
@@ -244,31 +220,6 @@ internal sealed class RowBatch : IDisposable
         if (old.ExpiryTicks is { } expiry)
         {
             Delete(ColumnFamily.Expiries, RowFormat.ExpiryKey(_keyBuffer, expiry, key));
-        }
-    }
-
-    // `sign` is 1 for an entry that is added, and -1 for one that is removed. Internal rows are not counted as entries.
-    // Two kinds of internal rows have counts of their own: short-lived idempotency records, and all other idempotency
-    // records.
-    private void AddToCounts(string key, int sign, long liveBytes, long hash)
-    {
-        if (InternalKeys.IsShortIdempotencyRecord(key))
-        {
-            _shortIdempotencyRecordsDelta += sign;
-            _shortIdempotencyBytesDelta += sign * liveBytes;
-        }
-        else if (InternalKeys.IsInternal(key))
-        {
-            if (InternalKeys.IsIdempotencyRecord(key))
-            {
-                _idempotencyRecordsDelta += sign;
-            }
-        }
-        else
-        {
-            _entriesDelta += sign;
-            _liveBytesDelta += sign * liveBytes;
-            _digestDelta += sign * hash;
         }
     }
 

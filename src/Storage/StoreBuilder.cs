@@ -38,7 +38,7 @@ internal sealed class StoreBuilder : IDisposable
     /// of this state are empty.
     /// </summary>
     /// <remarks>The same state is passed twice: <c>old</c> for the counts, <c>next</c> for the empty members.</remarks>
-    public StoreState CountsSoFar => _batch.WithCounts(next: _earlierCounts, old: _earlierCounts);
+    public StoreState CountsSoFar => _batch.Counts.ApplyTo(next: _earlierCounts, old: _earlierCounts);
 
     /// <summary>Writes an entry.</summary>
     /// <param name="entry">The entry.</param>
@@ -67,7 +67,7 @@ internal sealed class StoreBuilder : IDisposable
     /// </param>
     public StoreState Finish(Guid id, StoreState state)
     {
-        state = _batch.WithCounts(state, _earlierCounts) with { Digest = state.Digest };
+        state = _batch.Counts.ApplyTo(state, _earlierCounts) with { Digest = state.Digest };
         foreach (Batch pending in state.Pending)
         {
             _batch.PutPending(pending);

@@ -122,7 +122,7 @@ internal sealed class StoreScanner(
         using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot, fillCache: false);
         for (SeekPast(rows, scan.After, firstKey); rows.IsValid; rows.Next())
         {
-            if (!rows.Key.StartsWith(prefix) || RowFormat.IsInternalKey(rows.Key))
+            if (!rows.Key.StartsWith(prefix))
             {
                 break;
             }
@@ -183,7 +183,7 @@ internal sealed class StoreScanner(
             {
                 throw engine.Fail(
                     "reading changes",
-                    $"the change index names '{key}', which has no entry",
+                    $"the change index names '{InternalKeys.NameOf(key)}', which has no entry",
                     isDamage: true
                 );
             }
@@ -276,7 +276,7 @@ internal sealed class StoreScanner(
                 {
                     throw engine.Fail(
                         "reading what expired",
-                        $"the expiry index names '{key}', which has no entry",
+                        $"the expiry index names '{InternalKeys.NameOf(key)}', which has no entry",
                         isDamage: true
                     );
                 }

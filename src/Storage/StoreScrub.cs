@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
 
@@ -97,8 +98,9 @@ internal sealed class StoreScrub : IDisposable
             _firstCorruptKey ??= RowFormat.DecodeText(key);
         }
 
-        // The digest covers neither local-only entries nor internal rows.
-        if (family == ColumnFamily.Entries && !RowFormat.IsInternalKey(key))
+        // Most keys are not internal, and need not be decoded. The digest does not cover local-only entries.
+        bool isInDigest = !RowFormat.IsInternalKey(key) || InternalKeys.IsInDigest(RowFormat.DecodeText(key));
+        if (family == ColumnFamily.Entries && isInDigest)
         {
             _computedDigest += hash;
         }
@@ -108,7 +110,7 @@ internal sealed class StoreScrub : IDisposable
     {
         if (_firstCorruptKey is not null)
         {
-            return $"the entry of key '{_firstCorruptKey}' is not the one that was written";
+            return $"the entry of key '{InternalKeys.NameOf(_firstCorruptKey)}' is not the one that was written";
         }
 
         return _computedDigest != _state.Digest ? "entries are missing, or earlier versions replace them" : null;
@@ -140,6 +142,7 @@ internal sealed class StoreScrub : IDisposable
             return value;
         }
 
-        throw _engine.Fail("scrubbing", $"the value of key '{RowFormat.DecodeText(key)}' is missing", isDamage: true);
+        string name = InternalKeys.NameOf(RowFormat.DecodeText(key));
+        throw _engine.Fail("scrubbing", $"the value of key '{name}' is missing", isDamage: true);
     }
 }

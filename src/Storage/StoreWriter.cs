@@ -209,7 +209,7 @@ internal sealed class StoreWriter
     private void Write(RowBatch rows, StoreState next, bool evenIfUnchanged = false)
     {
         StoreState old = State;
-        next = rows.WithCounts(next, old);
+        next = rows.Counts.ApplyTo(next, old);
         if (rows.IsEmpty && next == old && !evenIfUnchanged)
         {
             return;

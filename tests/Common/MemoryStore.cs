@@ -40,14 +40,10 @@ public sealed class MemoryStore : IStore
     private readonly SortedSet<Tombstone> _tombstonesByAge = new();
     private readonly Dictionary<string, Tombstone> _tombstones = new(StringComparer.Ordinal);
     private readonly SortedSet<Expiry> _expiries = new();
-    private long _liveEntries; // without tombstones and internal rows
-    private long _liveBytes; // the size of their keys and values
-    private long _digest; // of the same entries
+    private readonly EntryCounts _counts = new();
+    private readonly StoreState _uncounted = StoreState.Empty; // the part of a restored digest that no entry explains
     private string? _scrubbedThrough; // the last key that the current scrub has read
     private long _scrubbedDigest; // of the entries up to there, including later writes
-    private long _idempotencyRecords;
-    private long _shortIdempotencyRecords;
-    private long _shortIdempotencyBytes; // the size of their keys and values
 
     /// <summary>Creates an empty store.</summary>
     /// <param name="id">The random id of the store.</param>
@@ -70,7 +66,9 @@ public sealed class MemoryStore : IStore
     {
         ArgumentNullException.ThrowIfNull(state);
         PutAll([.. entries]);
-        _digest = state.Digest; // a scrub finds whether these are the entries of the backed-up store
+
+        // Keeps the backup's digest, so that a scrub finds whether these are the entries of the backed-up store.
+        _uncounted = StoreState.Empty with { Digest = state.Digest - WithCounts(state).Digest };
         _state = state;
     }
 
@@ -216,16 +214,7 @@ public sealed class MemoryStore : IStore
         return ValueTask.CompletedTask;
     }
 
-    private StoreState WithCounts(StoreState state) =>
-        state with
-        {
-            Entries = _liveEntries,
-            LiveBytes = _liveBytes,
-            Digest = _digest,
-            Idempotency = state.Idempotency with { Count = _idempotencyRecords },
-            ShortIdempotency = state.ShortIdempotency with { Count = _shortIdempotencyRecords },
-            ShortIdempotencyBytes = _shortIdempotencyBytes,
-        };
+    private StoreState WithCounts(StoreState state) => _counts.ApplyTo(state, _uncounted);
 
     private LogPosition Highest() => _changes.Count > 0 ? _entries[_changes.Max.Key].Version : LogPosition.Zero;
 
@@ -287,24 +276,18 @@ public sealed class MemoryStore : IStore
 
     private void Count(Entry entry, int by)
     {
-        if (InternalKeys.IsShortIdempotencyRecord(entry.Key))
+        long hash = DigestOf(entry);
+        _counts.Add(entry.Key, by, LiveBytes(entry), hash);
+        if (_scrubbedThrough is { } last && KeyOrder.Instance.Compare(entry.Key, last) <= 0)
         {
-            _shortIdempotencyRecords += by;
-            _shortIdempotencyBytes += by * LiveBytes(entry);
+            _scrubbedDigest += by * hash;
         }
-        else if (InternalKeys.IsInternal(entry.Key))
-        {
-            _idempotencyRecords += InternalKeys.IsIdempotencyRecord(entry.Key) ? by : 0;
-        }
-        else
-        {
-            _liveEntries += by;
-            _liveBytes += by * LiveBytes(entry);
-            long hash = by * EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry);
-            _digest += hash;
-            _scrubbedDigest +=
-                _scrubbedThrough is { } last && KeyOrder.Instance.Compare(entry.Key, last) <= 0 ? hash : 0;
-        }
+    }
+
+    private static long DigestOf(Entry entry)
+    {
+        bool isInDigest = !entry.IsTombstone && InternalKeys.IsInDigest(entry.Key);
+        return isInDigest ? EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry) : 0;
     }
 
     private long? LocalBytesOf(string key) => _local.TryGetValue(key, out Entry? entry) ? LiveBytes(entry) : null;
@@ -434,7 +417,10 @@ public sealed class MemoryStore : IStore
     }
 
     /// <inheritdoc/>
-    public ValueTask<Entry?> ReadAsync(string key) => new(_entries.GetValueOrDefault(key));
+    public ValueTask<Entry?> ReadAsync(string key) => new(Read(key));
+
+    /// <inheritdoc/>
+    public Entry? Read(string key) => _entries.GetValueOrDefault(key);
 
     /// <inheritdoc/>
     public bool TryRead(string key, out Entry? entry)
@@ -460,10 +446,7 @@ public sealed class MemoryStore : IStore
                 }
 
                 Entry entry = _entries[key];
-                _scrubbedDigest +=
-                    InternalKeys.IsInternal(key) || entry.IsTombstone
-                        ? 0
-                        : EntryHash.Of(Encoding.UTF8.GetBytes(key), entry);
+                _scrubbedDigest += DigestOf(entry);
                 _scrubbedThrough = key;
                 keys++;
                 bytes += entry.SizeBytes;
@@ -583,21 +566,20 @@ public sealed class MemoryStore : IStore
     }
 
     /// <inheritdoc/>
-    public ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan)
+    public ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan) => new(ScanHeads(scan));
+
+    /// <inheritdoc/>
+    public HeadPage ScanHeads(HeadScan scan)
     {
         ArgumentNullException.ThrowIfNull(scan);
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(scan.MaxKeys);
         lock (_gate)
         {
             IEnumerable<string> keys = KeysToScan(scan.First, scan.After)
-                .TakeWhile(key =>
-                    !InternalKeys.IsInternal(key) && key.StartsWith(scan.Prefix, StringComparison.Ordinal)
-                );
-            return new ValueTask<HeadPage>(
-                scan.Snapshot is { } id
-                    ? _snapshots.Read(id, keys.ToArray, kept => ReadHeads(scan, KeysAfter(kept, scan.After)))
-                    : ReadHeads(scan, keys)
-            );
+                .TakeWhile(key => key.StartsWith(scan.Prefix, StringComparison.Ordinal));
+            return scan.Snapshot is { } id
+                ? _snapshots.Read(id, keys.ToArray, kept => ReadHeads(scan, KeysAfter(kept, scan.After)))
+                : ReadHeads(scan, keys);
         }
     }
 

@@ -135,6 +135,19 @@ internal sealed class FailingStore : IStore
         return ReadAsync(() => _inner.ReadAsync(key));
     }
 
+    public Entry? Read(string key)
+    {
+        Interlocked.Increment(ref _entryReads);
+        Fail(FailsReads);
+        return _inner.Read(key);
+    }
+
+    public HeadPage ScanHeads(HeadScan scan)
+    {
+        Fail(FailsReads);
+        return _inner.ScanHeads(scan);
+    }
+
     public bool TryRead(string key, out Entry? entry)
     {
         Action? before = BeforeTryRead;
@@ -232,6 +245,11 @@ internal sealed class FailingStore : IStore
     private static async Task FailAsync(bool fails)
     {
         await Task.Yield();
+        Fail(fails);
+    }
+
+    private static void Fail(bool fails)
+    {
         if (fails)
         {
             throw new StoreFailedException("the medium failed");

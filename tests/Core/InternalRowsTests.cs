@@ -46,6 +46,28 @@ public sealed class InternalRowsTests : IAsyncLifetime
         Assert.Equal((0, _store.State.Applied), (empty.Entries.Length, empty.Through));
     }
 
+    [Theory]
+    [InlineData("\0")]
+    [InlineData("\0p")]
+    public async Task An_internal_prefix_lists_and_deletes_nothing(string prefix)
+    {
+        string page = InternalKeys.PagesOf("1") + "0/0";
+        await ApplyAsync(page);
+        Start();
+        await PutAsync("a");
+
+        foreach (ListFields fields in Enum.GetValues<ListFields>())
+        {
+            ListResult listed = await Running.ListAsync(new ListQuery(prefix, After: null, Limit: 9, Fields: fields));
+            Assert.Equal((true, 0, 0, null), (listed.IsAvailable, listed.Keys.Length, listed.Count, listed.Next));
+        }
+
+        ListResult afterPrefix = await Running.ListAsync(new ListQuery(Prefix: "", After: prefix, Limit: 9));
+        Assert.Equal("a", Assert.Single(afterPrefix.Keys).Key);
+        Assert.Equal(0, (await Running.DeleteAsync(new PrefixDelete(prefix, Limit: 9))).Deleted);
+        Assert.False(_store.Read(page)!.IsTombstone);
+    }
+
     [Fact]
     public async Task Polling_nodes_skip_internal_rows_also_in_older_changes()
     {

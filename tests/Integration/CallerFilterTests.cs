@@ -43,6 +43,9 @@ public sealed class CallerFilterTests
         [
             .. Enumerable.Range(0, Transaction.MaxOperations + 1).Select(static i => new Write($"k{i}", [1])),
         ];
+        string root = PagedValues.MediaTypeOf("list", length: 1, treeId: "1");
+        var get = new Command(["get"u8.ToArray(), "key"u8.ToArray()], ["key"]);
+        Task RunAsync(Command command) => node.WriteAsync(Transaction.OfRun([command], token: null, maxValueBytes: 9));
         Func<Task>[] invalid =
         [
             () => node.GetAsync(InternalKeys.IdempotencyExpiredThrough, default),
@@ -72,7 +75,7 @@ public sealed class CallerFilterTests
                 node.WriteAsync(
                     Transaction.Of(
                         new Write("key", [1]),
-                        new IdempotencyToken("\0" + new string('x', 64), new byte[32], TimeSpan.FromSeconds(1))
+                        new IdempotencyToken("\0r" + new string('x', 64), new byte[32], TimeSpan.FromSeconds(1))
                     )
                 ),
             () => node.WriteAsync(new Transaction([new Write("key", [1]), new Write("key", [2])], [])),
@@ -80,6 +83,16 @@ public sealed class CallerFilterTests
             () => node.WriteAsync(Transaction.Of(new Write("key", new byte[(4 << 20) + 1]))),
             () => node.WriteAsync(new Transaction([], [KeyCondition.HasValue("key", new byte[(4 << 20) + 1])])),
             () => node.PutLocalAsync("key", null!, null),
+            () => node.WriteAsync(Transaction.Of(new Write("key", [1]), new IdempotencyToken("\0r00", new byte[32]))),
+            // Only Redis commands may write a root.
+            () => node.WriteAsync(Transaction.Of(new Write("key", [], root))),
+            () => node.PutLocalAsync("key", [], root),
+            () => RunAsync(Command.OfDueRow(InternalKeys.DueRow("1"))),
+            () => RunAsync(get with { Work = (CommandWork)9 }),
+            () => RunAsync(get with { Scope = new ScriptScope(Database: 0, AllowedPrefix: null!) }),
+            () => RunAsync(get with { Parts = [get], Versions = [] }),
+            () => RunAsync(get with { Keys = [], Parts = [get with { Work = CommandWork.Script }] }),
+            () => node.WriteAsync(Transaction.OfRun([get], token: null, 9) with { ClientTime = TimeSpan.MaxValue }),
         ];
         foreach (Func<Task> request in invalid)
         {

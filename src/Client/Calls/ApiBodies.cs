@@ -56,7 +56,7 @@ internal sealed record ResultBody(
 
 /// <summary>
 /// An entry in a response, or a line of a watch. Only a watch sends <c>Id</c> (the resume token), <c>Deleted</c> and
-/// <c>Gone</c> (the next changes are no longer available).
+/// <c>Gone</c> (the next changes are no longer available). A paged key has <c>ValueError</c> instead of its value.
 /// </summary>
 internal sealed record EntryBody(
     string? Key = null,
@@ -67,7 +67,8 @@ internal sealed record EntryBody(
     byte[]? Value = null,
     string? Id = null,
     bool Deleted = false,
-    bool Gone = false
+    bool Gone = false,
+    string? ValueError = null
 )
 {
     /// <summary>Returns the metadata of the entry.</summary>
@@ -85,6 +86,11 @@ internal sealed record EntryBody(
     /// <summary>Returns the entry with its value.</summary>
     public DiststoreEntry ToEntry(string? node, TimeSpan? age = null)
     {
+        if (ValueError is not null)
+        {
+            return new DiststoreEntry(ToInfo(node), value: default, ValueError);
+        }
+
         byte[] value = Value ?? throw Missing("value");
         return new DiststoreEntry(ToInfo(node) with { Size = value.Length, Age = age }, value);
     }
@@ -95,7 +101,7 @@ internal sealed record EntryBody(
     /// </summary>
     public Change ToPut(string? node)
     {
-        DiststoreEntry? entry = Value is null ? null : ToEntry(node);
+        DiststoreEntry? entry = Value is null && ValueError is null ? null : ToEntry(node);
         EntryInfo info = entry?.Info ?? ToInfo(node);
         return new Change
         {

@@ -7,10 +7,13 @@ namespace Diststore.Client;
 /// <summary>A key with its value.</summary>
 public sealed class DiststoreEntry
 {
-    internal DiststoreEntry(EntryInfo info, ReadOnlyMemory<byte> value)
+    private readonly string? _valueError;
+
+    internal DiststoreEntry(EntryInfo info, ReadOnlyMemory<byte> value, string? valueError = null)
     {
         Info = info;
         Value = value;
+        _valueError = valueError;
     }
 
     /// <summary>The metadata.</summary>
@@ -20,7 +23,10 @@ public sealed class DiststoreEntry
     public string Key => Info.Key;
 
     /// <summary>The value.</summary>
-    public ReadOnlyMemory<byte> Value { get; }
+    /// <exception cref="DiststoreRequestException">
+    /// The entry is from a listing or a watch, and its key is paged, see <see cref="DiststoreProblem.PagedKey"/>.
+    /// </exception>
+    public ReadOnlyMemory<byte> Value => _valueError is null ? field : throw PagedKeyError(_valueError);
 
     /// <summary>The version for conditions, or null for a local-only entry.</summary>
     public EntryVersion? Version => Info.Version;
@@ -42,6 +48,16 @@ public sealed class DiststoreEntry
 
     /// <summary>Returns the key and the version.</summary>
     public override string ToString() => $"{Key} ({Version?.ToString() ?? "local-only"})";
+
+    private static DiststoreRequestException PagedKeyError(string detail) =>
+        new($"The value cannot be read: {detail}.")
+        {
+            Failure = new Failure(FailureKind.NotEvaluated, detail)
+            {
+                ProblemCode = DiststoreProblem.PagedKey,
+                Detail = detail,
+            },
+        };
 }
 
 /// <summary>A key with its value, deserialized from JSON.</summary>

@@ -30,6 +30,9 @@ public static class DiststoreProblem
     /// <summary>The request conflicts with the current state.</summary>
     public const string Conflict = "conflict";
 
+    /// <summary>The key is a large Redis collection. Only Redis commands can read its elements.</summary>
+    public const string PagedKey = "paged-key";
+
     /// <summary>The changes after the requested resume token are no longer available.</summary>
     public const string Gone = "gone";
 

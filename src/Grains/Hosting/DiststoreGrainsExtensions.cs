@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using System.Globalization;
+using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
@@ -21,9 +22,6 @@ public static class DiststoreGrainsExtensions
 {
     /// <summary>The period at which a live silo updates its row in the membership table.</summary>
     public static readonly TimeSpan AliveReportPeriod = TimeSpan.FromSeconds(5);
-
-    // For the parts of a message other than the value: key, view and headers.
-    private const int MessageOverheadBytes = 1 << 20;
 
     /// <summary>
     /// Makes the silo a node. Also sets Orleans' timeouts, reduces its background work, and restricts what gateways may
@@ -72,7 +70,7 @@ public static class DiststoreGrainsExtensions
         {
             options.ResponseTimeout = TimeSpan.Parse(CallTimeouts.Limit, CultureInfo.InvariantCulture);
             options.WaitForCancellationAcknowledgement = true; // the reply tells whether a cancelled write was done
-            options.MaxMessageBodySize = Math.Max(options.MaxMessageBodySize, maxValueBytes + MessageOverheadBytes);
+            options.MaxMessageBodySize = CallLimits.MaxMessageBytes;
         });
         return builder.ConfigureFailureDetection().ConfigureMembershipTable();
     }

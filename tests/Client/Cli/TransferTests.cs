@@ -88,6 +88,27 @@ public sealed class TransferTests : IAsyncLifetime
             );
 
     [Fact]
+    public async Task A_paged_key_is_neither_read_nor_exported_nor_imported()
+    {
+        string root = PagedValues.MediaTypeOf("list", length: 9000, treeId: "1.2.1");
+        _from.Store.Change(new Entry("jobs", Value: [], root, new LogPosition(1, 1)));
+        string[][] reads = [["export", Export], ["export"], ["get", "jobs"], ["watch", "--since", "0", "--once", "--values"]];
+        foreach (string[] arguments in reads)
+        {
+            CliRun run = await CliRun.OfAsync(_from, arguments);
+            Assert.Equal((5, ""), (run.Code, run.Output));
+            Assert.Contains("the key 'jobs' is a Redis collection", run.Error, StringComparison.Ordinal);
+        }
+
+        Assert.False(File.Exists(Export));
+        Assert.Equal("jobs\n", (await CliRun.OfAsync(_from, "keys")).Output);
+
+        byte[] line = Encoding.UTF8.GetBytes($$"""{"key":"jobs","contentType":"{{root}}","text":""}""");
+        Assert.Equal(5, (await CliRun.WithInputAsync(_to, line, "import")).Code);
+        Assert.Empty(_to.Store.Replicated);
+    }
+
+    [Fact]
     public async Task An_interrupted_export_keeps_the_old_file()
     {
         Fill(_from, 20_000);

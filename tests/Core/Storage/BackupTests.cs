@@ -102,6 +102,27 @@ public sealed class BackupTests : IDisposable
     }
 
     [Fact]
+    public async Task Pages_due_rows_and_scripts_are_restored_with_their_counts()
+    {
+        using var file = new MemoryStream();
+        await using RocksStore store = _folder.Open();
+        await store.WriteAsync(
+            (InternalKeys.PagesOf("1") + "0/0", new string('p', 4000)),
+            (InternalKeys.DueRow("2"), ""),
+            (InternalKeys.ScriptPrefix + "a", "return 1"),
+            ("list", "")
+        );
+        await store.BackupAsync(file);
+
+        file.Position = 0;
+        Assert.Equal(1, RocksStore.Restore(file, _other.Options).Entries);
+        await using RocksStore restored = _other.Open();
+        Assert.Equal((await store.ScanAsync(All)).Entries.AsEnumerable(), (await restored.ScanAsync(All)).Entries);
+        Assert.Equal(store.State.LiveBytes, restored.State.LiveBytes);
+        Assert.Null((await StoreContract.ScrubAsync(restored)).Difference);
+    }
+
+    [Fact]
     public async Task Idempotency_records_are_restored_and_purged_after_expiry()
     {
         using var file = new MemoryStream();

@@ -150,6 +150,32 @@ public sealed class QuarantineTests : IDisposable
         Assert.Equal((2, Guid.Empty, true), (Kept.All.Count, Kept.All[1].StoreId, Kept.All[1].HasDamagedData));
     }
 
+    [Fact]
+    public async Task A_missing_page_makes_a_repair_incomplete_and_is_named()
+    {
+        string page = InternalKeys.PagesOf("1.a.1") + "0/1f";
+        await using (RocksStore store = _folder.Open())
+        {
+            await store.WriteAsync(("a", "1"), (page, "elements"));
+            ((IQuarantine)store).MarkForQuarantine(QuarantineReason.Damaged, "a reason");
+        }
+
+        using (RocksDbSharp.RocksDb db = _folder.OpenDatabase())
+        {
+            byte[] malformed = [1];
+            db.Put(RowFormat.EncodeKey(page), malformed, db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Entries)));
+        }
+
+        await using RocksStore empty = _folder.Open();
+        QuarantinedStore damaged = Assert.Single(Kept.All);
+        (RepairAttempt attempt, _) = await ((IQuarantine)empty).RepairAsync(damaged, new NoNodes(), default);
+
+        string[] named = ["\"(page 0/1f of the collection with tree=1.a.1)\""];
+        Assert.Equal((false, 1), (attempt.IsComplete, attempt.Missing));
+        Assert.Equal(named, attempt.FirstMissing);
+        Assert.Equal(named, File.ReadLines(Path.Combine(Kept.PathOf(damaged), RepairAttempt.MissingKeysFile)));
+    }
+
     private async Task<(Guid Id, StoreState State)> MarkAsync(string key)
     {
         await using RocksStore store = _folder.Open();
@@ -157,5 +183,15 @@ public sealed class QuarantineTests : IDisposable
         ((IQuarantine)store).MarkForQuarantine(QuarantineReason.LostWrites, "a reason");
         Assert.True(store.IsMarkedForQuarantine);
         return (store.Id, store.State);
+    }
+
+    private sealed class NoNodes : IRepairSource
+    {
+        public IReadOnlyList<string> Nodes => [];
+
+        public Task<IReadOnlyList<Entry?>> ReadVersionsAsync(IReadOnlyList<KeyVersion> wanted) =>
+            Task.FromResult<IReadOnlyList<Entry?>>(new Entry?[wanted.Count]);
+
+        public Task<KeyVersion[]> ReadIndexAsync(string node, long after) => throw new NotSupportedException();
     }
 }

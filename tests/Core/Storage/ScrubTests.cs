@@ -12,6 +12,7 @@ public sealed class ScrubTests : IDisposable
 {
     private const int Count = 10_000;
     private static readonly string Long = new('v', 2000);
+    private static readonly string Page = InternalKeys.PagesOf("1.1.1") + "0/0";
 
     private readonly TestFolder _folder = new();
 
@@ -37,6 +38,7 @@ public sealed class ScrubTests : IDisposable
     [InlineData("earlier", "entries are missing, or earlier versions replace them")]
     [InlineData("changed", "the entry of key 'k005000' is not the one that was written")]
     [InlineData("changed-long", "the entry of key 'long' is not the one that was written")]
+    [InlineData("lost-page", "entries are missing, or earlier versions replace them")]
     [InlineData("back", "entries are missing, or earlier versions replace them")]
     public async Task Rows_that_differ_from_what_was_written_are_found(string fault, string expected)
     {
@@ -51,6 +53,9 @@ public sealed class ScrubTests : IDisposable
             {
                 case "lost":
                     db.Remove(key, entries);
+                    break;
+                case "lost-page":
+                    db.Remove(RowFormat.EncodeKey(Page), entries);
                     break;
                 case "earlier":
                     var earlier = new Entry("k005000", [1], null, new LogPosition(1, 1));
@@ -157,7 +162,7 @@ public sealed class ScrubTests : IDisposable
     {
         RocksStore store = _folder.Open();
         await store.FillAsync(Count);
-        await store.WriteAsync(("long", Long), ("long-2", Long), ("deleted", "1"));
+        await store.WriteAsync(("long", Long), ("long-2", Long), ("deleted", "1"), (Page, Long));
         await store.WriteAsync(("deleted", null), ("long-2", "short"));
         await store.PutLocalOnlyAsync(new Entry("here", new byte[2000], "text/plain", LogPosition.Zero));
         return store;

@@ -209,7 +209,7 @@ public abstract partial class StoreContract
 
     private static long DigestOf(IEnumerable<Entry> entries) =>
         entries
-            .Where(static entry => !entry.IsTombstone && !InternalKeys.IsInternal(entry.Key))
+            .Where(static entry => !entry.IsTombstone && InternalKeys.IsInDigest(entry.Key))
             .Aggregate(0L, static (sum, entry) =>
                 unchecked(sum + EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry))
             );

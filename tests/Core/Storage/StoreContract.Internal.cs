@@ -4,6 +4,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Storage;
 
 namespace Diststore.Core.Tests.Storage;
 
@@ -31,7 +32,7 @@ public abstract partial class StoreContract
                 Assert.Equal(["a", "b"], heads.Heads.Select(static head => head.Key));
             }
 
-            Assert.Empty((await Store.ScanHeadsAsync(new HeadScan("\0", null, 100, int.MaxValue))).Heads);
+            Assert.Empty((await Store.ScanUserHeadsAsync(new HeadScan("\0", null, 100, int.MaxValue))).Heads);
             Assert.Equal(MemoryKey(1), (await Store.ReadAsync(MemoryKey(1)))!.Key);
             KeyPage page = await Store.ScanAsync(new KeyScan("", null, 100, int.MaxValue, Tombstones: true));
             Assert.Equal(
@@ -40,6 +41,87 @@ public abstract partial class StoreContract
             );
             Assert.Equal(6, (await Store.ReadChangesAsync(0, int.MaxValue)).Entries.Length);
         }
+    }
+
+    [Fact]
+    public async Task Pages_are_in_the_digest_and_the_quota_but_are_no_keys()
+    {
+        string page = InternalKeys.PagesOf("1.1.1") + "0/0";
+        string[] others = [InternalKeys.DueRow("1.1.1"), InternalKeys.ScriptPrefix + "a"];
+        Batch batch = await WriteAsync(Store, 1, Put(page, "page"), Put(others[0], "1"), Put(others[1], "2"), Memory(1));
+        Store = await ReopenTrackedAsync(Store);
+
+        Assert.Equal((0, page.Length + 4), (Store.State.Entries, Store.State.LiveBytes));
+        Assert.Equal(
+            batch.Entries[..3].Aggregate(0L, static (sum, entry) =>
+                sum + EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry)
+            ),
+            Store.State.Digest
+        );
+        Assert.Null((await ScrubAsync(Store)).Difference);
+
+        await WriteAsync(Store, 1, Delete(page), Delete(others[0]), Delete(others[1]));
+        Assert.Equal((0, 0, 0), (Store.State.Entries, Store.State.LiveBytes, Store.State.Digest));
+    }
+
+    [Fact]
+    public async Task Pages_are_read_and_listed_under_their_prefix_without_waiting()
+    {
+        string tree = InternalKeys.PagesOf("1.1.1");
+        string text = new('x', 4000);
+        await WriteAsync(Store, 1, Put(tree + "a", text), Delete(tree + "b"), Put(tree + "c", ""), Put("key", ""));
+        await WriteAsync(Store, 1, Put(InternalKeys.PagesOf("1.1.10") + "a", ""));
+        Store = await ReopenTrackedAsync(Store);
+
+        Assert.Equal(text, Text(Store.Read(tree + "a")));
+        Assert.True(Store.Read(tree + "b")!.IsTombstone);
+        Assert.Null(Store.Read(tree + "d"));
+        HeadPage first = Store.ScanHeads(new HeadScan(tree, After: null, MaxKeys: 1, int.MaxValue));
+        HeadPage rest = Store.ScanHeads(new HeadScan(tree, first.Next, MaxKeys: 9, int.MaxValue));
+        Assert.Equal([tree + "a", tree + "c"], first.Heads.Concat(rest.Heads).Select(static head => head.Key));
+        Assert.Null(rest.Next);
+
+        // The first read has filled the caches.
+        await WriteAsync(Store, 1, Put(tree + "a", text + "y"));
+        Assert.Equal(text + "y", Text(Store.Read(tree + "a")));
+    }
+
+    [Fact]
+    public async Task Pages_of_any_length_and_due_rows_outlive_a_purge()
+    {
+        string[] pages = [.. Enumerable.Range(0, 70).Select(static i => InternalKeys.PagesOf("1") + new string('a', i))];
+        string dueRow = InternalKeys.DueRow("1");
+        await WriteAsync(Store, 1, [.. pages.Select(static page => Put(page, "1")), Memory(1), ShortMemory(1)]);
+        await ApplyAsync(Mortal(dueRow, seconds: 0));
+        await WriteAsync(Store, 1, VoidUpto(73), Put(InternalKeys.ShortIdempotencyExpiredThrough, "73"));
+        while (await Store.PurgeIdempotencyRecordsAsync()) { }
+
+        Assert.Equal((0, 0), (Store.State.Idempotency.Count, Store.State.ShortIdempotency.Count));
+        Assert.All(pages, page => Assert.NotNull(Store.Read(page)));
+
+        // A due row is found again until it is deleted, also if it was rewritten with the same time.
+        Assert.Equal(dueRow, Assert.Single(await Store.ReadExpiredAsync(Noon, 9)).Key);
+        await ApplyAsync(Mortal(dueRow, seconds: 0));
+        Assert.Equal(dueRow, Assert.Single(await Store.ReadExpiredAsync(Noon, 9)).Key);
+        await WriteAsync(Store, 1, Delete(dueRow));
+        Assert.Empty(await Store.ReadExpiredAsync(Noon, 9));
+    }
+
+    [Fact]
+    public async Task A_batch_of_the_largest_size_stays_pending_and_is_applied()
+    {
+        const int Pages = 40_000;
+        string tree = InternalKeys.PagesOf("1");
+        (string, byte[]?) record = (MemoryKey(1), new byte[16 << 20]);
+        (string, byte[]?)[] pages = [.. Enumerable.Range(0, Pages).Select(i => ($"{tree}{i}", (byte[]?)new byte[500]))];
+        Batch batch = Next(Store, 1, [.. pages, record]);
+        Assert.Equal(AppendStatus.Persisted, (await Store.AppendAsync(1, batch)).Status);
+        Store = await ReopenTrackedAsync(Store);
+        await Store.ApplyAsync(batch.Last);
+
+        Assert.Equal(batch.Last, Store.State.Applied);
+        Assert.Equal(batch.Entries[^2], Store.Read($"{tree}{Pages - 1}"));
+        Assert.Null((await ScrubAsync(Store)).Difference);
     }
 
     [Fact]

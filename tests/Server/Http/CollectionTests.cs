@@ -1,3 +1,5 @@
+using System.Text.Json;
+using Diststore.Core.Model.Entries;
 using Diststore.Server.Formats;
 using Diststore.Tests.Common.Http;
 
@@ -6,13 +8,16 @@ namespace Diststore.Server.Tests.Http;
 /// <summary>The values of Redis clients that are no strings.</summary>
 public sealed class CollectionTests
 {
-    private const string Hash = "\0\0\0\u0001a\0\0\0\u0002<\"";
+    // The last page number, the seed, the height and the number of items. Each item is a key and a value.
+    private const string Hash = "\0\0\0\u0001\u0005hasha\u0002<\"";
+    private const string List = "\0\0\0\u0002\0\u0001a\0\u0002<\"";
+    private const string Root = "application/vnd.diststore.list; length=9000; tree=1.2.1";
 
     [Theory]
     [InlineData("hash", Hash, "*/*", "hash", Hash)]
     [InlineData("hash", Hash, "application/json;q=0", "hash", Hash)]
     [InlineData("hash", Hash, "application/json", "hash+json", "{\"a\":\"\\u003C\\u0022\"}")]
-    [InlineData("list", Hash, "application/json", "list+json", "[\"a\",\"\\u003C\\u0022\"]")]
+    [InlineData("list", List, "application/json", "list+json", "[\"a\",\"\\u003C\\u0022\"]")]
     [InlineData("hash", "\0\0\0\u0009a", "application/json", "hash", "\0\0\0\u0009a")]
     public async Task The_bytes_are_returned_unless_JSON_is_accepted_and_possible(
         string kind,
@@ -40,6 +45,104 @@ public sealed class CollectionTests
     public void An_item_that_is_no_text_is_Base64_in_JSON() =>
         Assert.Equal(
             "{\"a\":{\"base64\":\"/w==\"}}"u8.ToArray(),
-            CollectionValues.ToJson(ValueKind.Hash, [0, 0, 0, 1, (byte)'a', 0, 0, 0, 1, 0xff])
+            CollectionValues.ToJson(ValueKind.Hash, [0, 0, 0, 1, 5, .. "hasha"u8, 1, 0xff])
         );
+
+    [Theory]
+    [InlineData("PUT", "/v1/kv/k", Root, "")]
+    [InlineData("POST", "/k", Root, "")]
+    [InlineData("POST", "/local/k", Root, "")]
+    [InlineData(
+        "POST",
+        "/v1/transaction",
+        "application/json",
+        $$"""{"operations":[{"put":"k","value":"","contentType":"{{Root}}"}]}"""
+    )]
+    [InlineData(
+        "POST",
+        "/",
+        "multipart/form-data; boundary=b",
+        "--b\r\nContent-Disposition: form-data; name=key\r\n\r\nk\r\n"
+            + $"--b\r\nContent-Disposition: form-data; name=value\r\nContent-Type: {Root}\r\n\r\nv\r\n--b--\r\n"
+    )]
+    public async Task No_client_can_write_a_root(string method, string target, string type, string body)
+    {
+        await using TestServer server = await TestServer.StartAsync();
+
+        Answer answer = await server.SendAsync(method, target, $"Content-Type: {type}\r\n", body);
+
+        Assert.Equal(400, answer.Status);
+        Assert.Contains("only Redis commands", answer.Body, StringComparison.Ordinal);
+        Assert.Empty(server.Store.Replicated.Concat(server.Store.LocalOnly));
+    }
+
+    [Theory]
+    [InlineData("GET", "/v1/kv/jobs", "", "")]
+    [InlineData("GET", "/v1/kv/jobs", "Accept: application/json\r\n", "")]
+    [InlineData("GET", "/v1/kv/jobs", "Range: bytes=0-9\r\n", "")]
+    [InlineData("GET", "/get/jobs", "", "")]
+    [InlineData("GET", "/getlocal/jobs", "", "")]
+    [InlineData("POST", "/v1/read", "Content-Type: application/json\r\n", """{"keys":["none","jobs"]}""")]
+    public async Task A_read_of_a_paged_key_is_refused(string method, string target, string headers, string body)
+    {
+        await using TestServer server = await StartWithRootAsync();
+        server.Store.LocalOnly["jobs"] = server.Store.Replicated["jobs"];
+        var description = new Description((await server.SendAsync("GET", "/openapi/v1.json")).Body);
+
+        Answer answer = await server.SendAsync(method, target, headers, body);
+
+        Assert.Equal(409, answer.Status);
+        Assert.Contains("paged-key", answer.Headers + answer.Body, StringComparison.Ordinal);
+        Assert.Contains("jobs", answer.Body, StringComparison.Ordinal);
+        Assert.Null(description.ProblemWith(method, target, answer));
+    }
+
+    [Theory]
+    [InlineData("/v1/kv?values=true", true)]
+    [InlineData("/v1/kv?values=false", false)]
+    [InlineData("/v1/changes?live=false", true)]
+    [InlineData("/v1/changes?live=false&values=false", false)]
+    public async Task Listings_and_changes_have_an_error_in_the_place_of_the_value(string target, bool wantsValues)
+    {
+        await using TestServer server = await StartWithRootAsync();
+
+        string body = await server.Client.GetStringAsync(new Uri(target, UriKind.Relative));
+
+        using var json = JsonDocument.Parse(body.Split('\n')[0]);
+        JsonElement entry = json.RootElement.TryGetProperty("keys", out JsonElement keys) ? keys[0] : json.RootElement;
+        Assert.Equal(Root, entry.GetProperty("contentType").GetString());
+        Assert.False(entry.TryGetProperty("value", out _));
+        Assert.Equal(wantsValues, entry.TryGetProperty("valueError", out _));
+    }
+
+    [Theory]
+    [InlineData("HEAD", "", 200, Root)]
+    [InlineData("PATCH", "?ttl=60", 204, Root)]
+    [InlineData("PUT", "", 204, null)]
+    [InlineData("DELETE", "", 204, null)]
+    public async Task Requests_without_the_value_work(string method, string query, int status, string? typeAfter)
+    {
+        await using TestServer server = await StartWithRootAsync();
+
+        Assert.Equal(status, (await server.SendAsync(method, $"/v1/kv/jobs{query}")).Status);
+        Assert.Equal(typeAfter, server.Store.Replicated.GetValueOrDefault("jobs")?.ContentType);
+    }
+
+    [Fact]
+    public async Task A_paged_key_does_not_equal_an_empty_value()
+    {
+        await using TestServer server = await StartWithRootAsync();
+        const string Body = """{"conditions":[{"key":"jobs","value":""}],"operations":[{"delete":"jobs"}]}""";
+
+        Answer answer = await server.SendAsync("POST", "/v1/transaction", "Content-Type: application/json\r\n", Body);
+
+        Assert.Equal(412, answer.Status);
+    }
+
+    private static async Task<TestServer> StartWithRootAsync()
+    {
+        TestServer server = await TestServer.StartAsync();
+        server.Store.Change(new Entry("jobs", Value: [], Root, new LogPosition(1, 1)));
+        return server;
+    }
 }

@@ -91,6 +91,9 @@ public sealed record Batch(
         Entries
             .Where(static entry => !InternalKeys.IsInternal(entry.Key))
             .Select(static entry => new ChangedKey(entry.Key, entry.Version));
+
+    /// <summary>Returns the sum of the entries' <see cref="Entry.SizeBytes"/>.</summary>
+    public long CountBytes() => Entries.Sum(static entry => (long)entry.SizeBytes);
 }
 
 /// <summary>

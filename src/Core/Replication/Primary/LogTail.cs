@@ -38,7 +38,7 @@ internal sealed class LogTail
     public void Add(Batch batch)
     {
         _batches.AddLast(batch);
-        _bytes += Size(batch);
+        _bytes += batch.CountBytes();
         Epochs = Epochs.With(batch.First.Epoch, batch.First.Sequence);
     }
 
@@ -47,7 +47,7 @@ internal sealed class LogTail
     {
         while (_bytes > MaxBytes && _batches.First is { } first && first.Value.Last.Sequence <= committedSequence)
         {
-            _bytes -= Size(first.Value);
+            _bytes -= first.Value.CountBytes();
             Start = first.Value.Last;
             _batches.RemoveFirst();
         }
@@ -70,15 +70,4 @@ internal sealed class LogTail
 
     /// <summary>True if all batches after <paramref name="sequence"/> are still in memory.</summary>
     public bool Covers(long sequence) => sequence >= Start.Sequence;
-
-    private static long Size(Batch batch)
-    {
-        long bytes = 0;
-        foreach (Entry entry in batch.Entries)
-        {
-            bytes += entry.SizeBytes;
-        }
-
-        return bytes;
-    }
 }

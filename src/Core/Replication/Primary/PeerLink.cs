@@ -13,11 +13,16 @@ namespace Diststore.Core.Replication.Primary;
 /// </summary>
 internal sealed class PeerLink(NodeContext context, MasterView view, MasterId peer, LogTail log, ReplicaProgress owner)
 {
+    // The other master gets a further ReplyTimeout for each such part of a batch. Otherwise a large script or
+    // transaction would remove it from the in-sync set.
+    private const int BytesPerTimeout = 8 << 20;
+
     // The other master normally learns the committed position with the next batch. If no batch follows within this
     // time, the committed position is sent in a message of its own.
     private static readonly TimeSpan CommitNoticeDelay = TimeSpan.FromMilliseconds(5);
 
     private readonly AsyncCondition _changed = new();
+    private long _lastBatchBytes;
     private long _commitKnownToPeer; // the sequence through which the other master knows the log to be committed
 
     public MasterId Peer => peer;
@@ -78,7 +83,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
         ReplicateReply? reply = await context.CallAsync(
             peer.Name,
             transport => transport.Peer(peer.Name).ReplicateAsync(request),
-            context.Settings.ReplyTimeout
+            TimeoutFor(batch)
         );
         if (!owner.IsCurrent(this))
         {
@@ -99,5 +104,18 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
         string reason = reply is null ? "it did not answer a batch in time" : "it refused a batch";
         owner.OnRefused(this, reply?.View, reason);
         await context.Delay(NodeContext.RetryPause);
+    }
+
+    // Before the other master persists a batch, it may still have to apply the previous one.
+    private TimeSpan TimeoutFor(Batch? batch)
+    {
+        long bytes = _lastBatchBytes;
+        if (batch is not null)
+        {
+            _lastBatchBytes = batch.CountBytes();
+            bytes = Math.Max(bytes, _lastBatchBytes);
+        }
+
+        return context.Settings.ReplyTimeout * (1 + (bytes / BytesPerTimeout));
     }
 }

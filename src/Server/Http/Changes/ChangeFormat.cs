@@ -113,8 +113,10 @@ internal sealed class ChangeFormat
             writer.Write(Encoding.ASCII.GetBytes($"id: {id}\nevent: {eventType}\ndata: "));
         }
 
-        byte[] json = JsonWithoutValue(entry, id);
-        if (value is null)
+        // An error for the whole stream would stop each watcher at this key for good.
+        ApiProblem? paged = value is null ? null : ApiProblem.IfPaged(entry.Key, entry.ContentType);
+        byte[] json = JsonWithoutValue(entry, id, paged?.Detail);
+        if (value is null || paged is not null)
         {
             writer.Write(json);
         }
@@ -141,7 +143,7 @@ internal sealed class ChangeFormat
         }
     }
 
-    private static byte[] JsonWithoutValue(EntryHead entry, string id)
+    private static byte[] JsonWithoutValue(EntryHead entry, string id, string? valueError)
     {
         var buffer = new ArrayBufferWriter<byte>();
         using (var json = new Utf8JsonWriter(buffer, JsonText.Readable))
@@ -159,6 +161,11 @@ internal sealed class ChangeFormat
                 {
                     json.WriteString("expiresAt", Rfc3339.Format(at));
                 }
+            }
+
+            if (valueError is not null)
+            {
+                json.WriteString("valueError", valueError);
             }
 
             json.WriteEndObject();

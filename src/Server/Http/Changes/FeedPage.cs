@@ -123,7 +123,10 @@ internal sealed class FeedPage
     {
         long maxKeyBytes = 3L * key.Length; // as UTF-8
         long base64Bytes = valueBytes * 4L / 3;
-        return FormatOverheadBytes + maxKeyBytes + (contentType?.Length ?? 0) + base64Bytes;
+        long bytes = FormatOverheadBytes + maxKeyBytes + (contentType?.Length ?? 0) + base64Bytes;
+
+        // A paged key has an error in the place of its value, which names the key again.
+        return PagedValues.TreeOf(contentType) is null ? bytes : 2 * bytes;
     }
 }
 

@@ -48,7 +48,7 @@ export async function send(path, { method = 'GET', headers = {}, body, signal, t
   } catch (error) {
     if (signal?.aborted) throw error;
     // The request may have arrived, so a write may have been done.
-    const type = method === 'GET' ? 'not-known' : 'outcome-unknown';
+    const type = ['GET', 'HEAD'].includes(method) ? 'not-known' : 'outcome-unknown';
     throw new ApiError(0, type, 'the node does not answer');
   } finally {
     clearTimeout(timer);

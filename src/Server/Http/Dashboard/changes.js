@@ -4,7 +4,7 @@ import { html, useEffect, useState } from './vendor.js';
 import { getJson, send, within } from './api.js';
 import { untilVisible } from './feeds.js';
 import { Failure } from './dialogs.js';
-import { bytes, exactTime } from './format.js';
+import { bytes, exactTime, pagedCollection } from './format.js';
 
 const maxShownChanges = 30;
 const pauseMs = 1_000;
@@ -85,13 +85,13 @@ export function LiveChanges({ prefix, since, onChange }) {
       }
       <ol class="events live">
         ${changes.map(
-          ({ id, key, deleted, size, at }) => html`
+          ({ id, key, deleted, size, contentType, at }) => html`
           <li key=${id}>
             <time>${exactTime(at)}</time>
             <i class=${deleted ? 'warning' : 'good'}></i>
             <p>
               <a class="key" href=${`#/keys?key=${encodeURIComponent(key)}`}>${key}</a>
-              ${' '}<span>${deleted ? 'deleted' : bytes(size)}</span>
+              ${' '}<span>${deleted ? 'deleted' : (pagedCollection(contentType) ?? bytes(size))}</span>
             </p>
           </li>`,
         )}

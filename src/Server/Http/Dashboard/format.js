@@ -32,6 +32,12 @@ export function bytes(value) {
   return `${number} ${byteUnits[unit]}`;
 }
 
+/** Returns "list, 9,000 elements" for the media type of a Redis collection in pages, otherwise null. */
+export function pagedCollection(type) {
+  const match = /^application\/vnd\.diststore\.(\w+); length=(\d+); tree=/.exec(type);
+  return match && `${match[1]}, ${count(Number(match[2]))} elements`;
+}
+
 const minuteSeconds = 60;
 const hourSeconds = 3_600;
 const daySeconds = 86_400;

@@ -5,7 +5,7 @@ import { useThrottled } from './feeds.js';
 import { getJson } from './api.js';
 import { LiveChanges } from './changes.js';
 import { Failure } from './dialogs.js';
-import { bytes } from './format.js';
+import { bytes, pagedCollection } from './format.js';
 import { NewKey, Value } from './value.js';
 
 const pageRows = 100;
@@ -78,7 +78,7 @@ function listItem(row, prefix, openKey) {
       <a aria-current=${row.key === openKey ? 'true' : null} href=${link({ key: row.key, prefix })}>
         ${nameOf(row.key, prefix)}
       </a>
-      <small>${bytes(row.size)}</small>
+      <small>${pagedCollection(row.contentType) ?? bytes(row.size)}</small>
     </li>`;
 }
 

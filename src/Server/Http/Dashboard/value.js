@@ -5,7 +5,7 @@ import { ApiError, send, write } from './api.js';
 import { follow } from './changes.js';
 import { ask, Failure } from './dialogs.js';
 import { useThrottled } from './feeds.js';
-import { bytes, duration } from './format.js';
+import { bytes, duration, pagedCollection } from './format.js';
 
 const shownBytes = 256 * 1024; // longer values are shown in part, and cannot be edited here
 const hexBytes = 1024;
@@ -22,7 +22,11 @@ function pathOf(key) {
 
 async function read(key) {
   // Prefers JSON, so that the node sends a Redis hash in that form.
-  const get = headers => send(pathOf(key), { headers: { Accept: 'application/json, */*', ...headers } });
+  const get = headers =>
+    send(pathOf(key), { headers: { Accept: 'application/json, */*', ...headers } }).catch(error => {
+      if (error.type !== 'paged-key') throw error;
+      return send(pathOf(key), { method: 'HEAD', headers }); // its media type has its type and length
+    });
   const range = { Range: `bytes=0-${shownBytes - 1}` };
   let isStale = false;
   const response = await get(range).catch(error => {
@@ -219,7 +223,8 @@ function isEditable({ text, size, type }) {
 function describe({ type, size, etag, expiresIn }) {
   const version = etag?.replaceAll('"', '') ?? 'none';
   const expiry = expiresIn === null ? '' : `, expires in ${duration(expiresIn)}`;
-  return `${type || 'no type'}, ${bytes(size)}, version ${version}${expiry}`;
+  const content = pagedCollection(type) ?? `${type || 'no type'}, ${bytes(size)}`;
+  return `${content}, version ${version}${expiry}`;
 }
 
 const Conflict = ({ newer, onTake, onKeep }) => html`
@@ -293,6 +298,7 @@ function Content({ value: { data, text, type, size } }) {
     return () => URL.revokeObjectURL(url);
   }, [data]);
   const noteIfCut = shown => size > shown && html`<p class="soft">The first ${bytes(shown)} of ${bytes(size)}.</p>`;
+  if (pagedCollection(type)) return html`<p class="soft">Only Redis commands can read a collection of this size.</p>`;
   if (isImage) return image && html`<img src=${image} alt="The value" />`;
   if (text === null) return html`<pre class="hex">${hex(data)}</pre>${noteIfCut(hexBytes)}`;
   return html`<pre tabindex="0">${size === 0 ? '(empty)' : pretty(text, type)}</pre>${noteIfCut(data.length)}`;

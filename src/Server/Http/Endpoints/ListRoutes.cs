@@ -135,6 +135,17 @@ internal sealed class ListRoutes(IDiststore diststore)
         return OverheadBytes + base64Bytes;
     }
 
+    private static void WriteValue(Utf8JsonWriter json, ListedKey listed)
+    {
+        if (ApiProblem.IfPaged(listed.Key, listed.ContentType) is { } paged)
+        {
+            json.WriteString("valueError", paged.Detail);
+            return;
+        }
+
+        json.WriteBase64String("value", listed.Value);
+    }
+
     private static byte[] KeysJson(ListResult page, ListFields fields)
     {
         int capacity = OverheadBytes + page.Keys.Sum(EstimateJsonBytes);
@@ -153,7 +164,7 @@ internal sealed class ListRoutes(IDiststore diststore)
                 json.WriteString("expiresAt", listed.ExpiresAt is { } at ? Rfc3339.Format(at) : null);
                 if (fields == ListFields.Values)
                 {
-                    json.WriteBase64String("value", listed.Value);
+                    WriteValue(json, listed);
                 }
 
                 json.WriteEndObject();

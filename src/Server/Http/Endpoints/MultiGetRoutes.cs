@@ -92,6 +92,15 @@ internal sealed class MultiGetRoutes(
             return;
         }
 
+        for (int i = 0; i < result.Entries.Count; i++)
+        {
+            if (ApiProblem.IfPaged(query.Keys[i], result.Entries[i]?.ContentType) is { } paged)
+            {
+                await Problems.WriteAsync(context, paged with { Read = result.Read });
+                return;
+            }
+        }
+
         await RespondAsync(context, query, result);
     }
 

@@ -139,6 +139,24 @@ internal sealed record ApiProblem(
             Position: position
         );
 
+    /// <summary>
+    /// Returns the error for a read of a key's value if the key is paged; otherwise null. The stored value of such a key
+    /// is empty, and must never be shown.
+    /// </summary>
+    public static ApiProblem? IfPaged(string key, string? mediaType)
+    {
+        if (PagedValues.TreeOf(mediaType) is null)
+        {
+            return null;
+        }
+
+        return new(
+            StatusCodes.Status409Conflict,
+            ProblemType.PagedKey,
+            $"the key '{key}' is a Redis collection in pages; read it with Redis commands, or save it with a backup"
+        );
+    }
+
     public static ApiProblem RangeNotSatisfiable(int size) =>
         new(
             StatusCodes.Status416RangeNotSatisfiable,

@@ -71,6 +71,11 @@ internal static class KnownHeaders
             return "the Content-Type has characters other than visible ASCII";
         }
 
+        if (PagedValues.TreeOf(type) is not null)
+        {
+            return "the Content-Type is that of a paged key, which only Redis commands can write";
+        }
+
         return null;
     }
 }

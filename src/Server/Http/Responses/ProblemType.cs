@@ -39,6 +39,9 @@ internal static class ProblemType
     /// <summary>409: the Idempotency-Position is too old. The response has a new one.</summary>
     public const string OutdatedPosition = "outdated-position";
 
+    /// <summary>409: the key is a Redis collection in pages, and has no value that HTTP could return.</summary>
+    public const string PagedKey = "paged-key";
+
     /// <summary>410: the resume token is too old. The client has to list the keys again.</summary>
     public const string Gone = "gone";
 

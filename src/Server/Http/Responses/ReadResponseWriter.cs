@@ -53,6 +53,11 @@ internal sealed class ReadResponseWriter(ServerOptions options)
         Entry entry = result.Entry!;
         ReadOnlyMemory<byte> body = entry.Value!;
         HttpRequest request = context.Request;
+        if (ApiProblem.IfPaged(entry.Key, entry.ContentType) is { } paged && !request.IsHead())
+        {
+            return Problems.WriteAsync(context, paged with { Read = result });
+        }
+
         string mediaType = KnownHeaders.MediaTypeOf(entry.ContentType);
         byte[]? json = ToJsonIfAccepted(context, entry);
         if (json is not null)
