@@ -1,7 +1,7 @@
-using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
+using Diststore.Tests.Common;
 
 namespace Diststore.Fuzz;
 
@@ -9,6 +9,8 @@ namespace Diststore.Fuzz;
 internal static class RedisTargets
 {
     private const int MaxValueBytes = 256;
+
+    private static readonly CommandEvaluator Evaluator = new(pageBytes: 64);
 
     /// <summary>
     /// The bytes of a connection. They give the same commands however they are split, and no command throws.
@@ -18,43 +20,46 @@ internal static class RedisTargets
         List<RespRequest> whole = Read([input]),
             pieces = Read(input.Chunk(3));
         Assert.Equal(whole.Select(Describe), pieces.Select(Describe));
-        var states = new Dictionary<string, KeyState>();
-        var space = new KeySpace(states, DateTimeOffset.UnixEpoch.AddYears(50), MaxValueBytes);
-        foreach (
-            byte[][] arguments in whole
-                .Where(static request => request.Error is null)
-                .Select(static request => request.Arguments)
-        )
+        var space = new KeySpace([], DateTimeOffset.UnixEpoch.AddYears(50), TimeProvider.System, new Random(0))
         {
-            if (CommandTable.Find(arguments[0]) is { Evaluate: not null } info && info.Takes(arguments.Length))
-            {
-                string[] keys =
-                [
-                    .. Enumerable
-                        .Range(0, info.CountKeys(arguments))
-                        .Select(i => Store(arguments[info.PositionOfKey(i)])),
-                ];
-                byte[] reply = CommandEvaluator.Instance.Evaluate(new Command(arguments, keys), space);
-                Assert.False(
-                    Encoding.Latin1.GetString(reply).StartsWith("-ERR internal error", StringComparison.Ordinal)
-                );
-            }
+            MaxValueBytes = MaxValueBytes,
+            Store = new MemoryStore(Guid.Empty, TimeProvider.System),
+        };
+        foreach (RespRequest request in whole.Where(static request => request.Error is null))
+        {
+            Evaluate(request.Arguments, space);
         }
 
         return whole.Count > 0 && whole.All(static request => request.Error is null);
+    }
 
-        string Store(byte[] key)
+    // Scripts are left out, because an endless one would take its whole time limit.
+    private static void Evaluate(byte[][] arguments, KeySpace space)
+    {
+        CommandInfo? info = CommandTable.Find(arguments[0]);
+        if (info?.Evaluate is null || info.Kind == CommandKind.Script || !info.Takes(arguments.Length))
         {
-            string? stored = Databases.ToStored(0, key);
-            Assert.True(
-                stored is null
-                    || (KeyRules.FindError(stored) is null && Databases.FromStored(0, stored).SequenceEqual(key)),
-                stored
-            );
-            _ = Glob.Matches(key.AsSpan(0, Math.Min(key.Length, Glob.MaxBytes)), "a[b]c"u8);
-            states.TryAdd(stored ?? "", default);
-            return stored ?? "";
+            return;
         }
+
+        Array.ForEach(arguments, CheckAsKey);
+        if (info.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys) is null)
+        {
+            space.BeginCommand();
+            byte[] reply = Evaluator.Evaluate(info.ToCommand(arguments, keys, protocol: 2), space);
+            Assert.False(reply.AsSpan().StartsWith("-ERR internal error"u8), Errors.TextOf(reply));
+        }
+    }
+
+    private static void CheckAsKey(byte[] key)
+    {
+        if (Databases.ToStored(database: 0, key) is { } stored)
+        {
+            Assert.Null(KeyRules.FindError(stored));
+            Assert.Equal(key, Databases.FromStored(database: 0, stored));
+        }
+
+        _ = Glob.Matches(key.AsSpan(0, Math.Min(key.Length, Glob.MaxBytes)), "a[b]c"u8);
     }
 
     private static string Describe(RespRequest request) =>

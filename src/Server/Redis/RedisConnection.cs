@@ -97,7 +97,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     /// <summary>
     /// Serves the client until the client has gone or the host stops. Commands that have already arrived still run, for
-    /// about <see cref="Backend.MaxWait"/>.
+    /// about <see cref="ClusterCalls.MaxWait"/>.
     /// </summary>
     public async Task RunAsync()
     {
@@ -188,17 +188,12 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         return _isSubscriber;
     }
 
-    public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded)
+    public void OnCommand(CommandInfo info, string[] keys, Failure? failure, bool isForwarded)
     {
-        string? errorCode = Errors.CodeOf(Errors.TextOf(reply));
-        bool isRefused = errorCode is "NOAUTH" or "NOPERM" or "WRONGPASS";
-        // The EXEC of a transaction with keys counts as a write, whatever its commands do.
-        bool isTransactionWithKeys = info.Name == "exec" && keys.Length > 0;
-        bool isWrite = info.Writes || isTransactionWithKeys;
-        _services.Instruments.OnCommand(info, isError: errorCode is not null);
-
-        bool isFlush = info.Name is "flushdb" or "flushall";
-        bool isAuditedWrite = isWrite && (isFlush || _services.Audit.IncludesWrites);
+        _services.Instruments.OnCommand(info, isError: failure is not null);
+        bool isRefused = failure?.Kind == FailureKind.Denied;
+        bool isWrite = info.MayWrite;
+        bool isAuditedWrite = isWrite && (info.Has(CommandTraits.Flushes) || _services.Audit.IncludesWrites);
         if (isRefused || isAuditedWrite)
         {
             IPAddress address = (_connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
@@ -208,12 +203,12 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 "REDIS",
                 info.Name.ToUpperInvariant(),
                 [.. keys.Select(AuditLog.Encode)],
-                errorCode ?? "OK",
+                failure?.Code ?? "OK",
                 isRefused
             );
         }
 
-        bool accessesData = isWrite || info.Kind is not (CommandKind.Session or CommandKind.Listen);
+        bool accessesData = info.Kind is not (CommandKind.Session or CommandKind.Listen);
         if (accessesData && !isRefused)
         {
             _services.Stats.OnCommand(
@@ -222,7 +217,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 keys,
                 _receivedAt,
                 isForwarded,
-                hasFailed: Errors.IsClusterFailure(errorCode)
+                hasFailed: failure is { IsOfCluster: true }
             );
         }
     }
@@ -281,7 +276,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     // Returns true if all input was consumed. If the session is closing, the input is dropped.
     private bool Receive(ReadResult read, int maxWaitingBytes = Pipeline.MaxBytes)
     {
-        _receivedAt = _services.Backend.Time.GetTimestamp();
+        _receivedAt = _services.Backend.Cluster.Time.GetTimestamp();
         while (true)
         {
             long taken = _session.IsClosing ? read.Buffer.Length : TakeCommands(read.Buffer, maxWaitingBytes);
@@ -387,7 +382,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         _services.Stats.CollectAllIfDue(_tracked);
     }
 
-    // If the client has gone or the host is stopping, the waiting commands may still run for Backend.MaxWait, and the
+    // If the client has gone or the host is stopping, the waiting commands may still run for ClusterCalls.MaxWait, and the
     // rest is then dropped. Otherwise these commands could keep their memory, and delay a stop, for hours.
     private void DropCommandsIfClosingTakesTooLong()
     {
@@ -397,11 +392,11 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             return;
         }
 
-        TimeProvider time = _services.Backend.Time;
+        TimeProvider time = _services.Backend.Cluster.Time;
         _endingSince ??= time.GetTimestamp();
-        if (time.GetElapsedTime(_endingSince.Value) >= Backend.MaxWait)
+        if (time.GetElapsedTime(_endingSince.Value) >= ClusterCalls.MaxWait)
         {
-            _session.CloseWith(Errors.NothingDone("this connection ends"));
+            _session.CloseWith(Failure.NothingDone("this connection ends").Text);
         }
     }
 
@@ -500,7 +495,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private async Task<bool> IsStalledAsync(TimeSpan wait)
     {
         long countBefore = Interlocked.Read(ref _sentPieceCount);
-        await _sending.WaitAsync(wait, _services.Backend.Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _sending
+            .WaitAsync(wait, _services.Backend.Cluster.Time)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return HasSentNothingSince(countBefore);
     }
 
@@ -538,7 +535,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     private void CloseBecausePipelineIsTooLong()
     {
-        TimeProvider time = _services.Backend.Time;
+        TimeProvider time = _services.Backend.Cluster.Time;
         _session.CloseWith(Errors.PipelineTooLong);
         ReleaseSurplusCommandMemory();
         _closeTimer = time.CreateTimer(_ => _connection.Abort(), state: null, CloseTimeout, Timeout.InfiniteTimeSpan);

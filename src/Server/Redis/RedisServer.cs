@@ -62,15 +62,15 @@ public static class RedisServer
             store(services),
             services.GetService<TimeProvider>() ?? TimeProvider.System,
             Random.Shared,
-            services.GetRequiredService<ILogger<Backend>>()
+            services.GetRequiredService<ILogger<Backend>>(),
+            services.GetRequiredService<ServerOptions>().MaxValueBytes,
+            services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping
         )
         {
-            MaxValueBytes = services.GetRequiredService<ServerOptions>().MaxValueBytes,
             AllowsFlush = allowsFlush,
-            Stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping,
         });
         builder.Services.TryAddSingleton(static services => new DisconnectLog(
-            services.GetRequiredService<Backend>().Time,
+            services.GetRequiredService<Backend>().Cluster.Time,
             services.GetRequiredService<ILogger<DisconnectLog>>()
         ));
         builder.Services.TryAddSingleton<RedisInstruments>();
@@ -82,7 +82,7 @@ public static class RedisServer
     {
         IServiceProvider services = listen.ApplicationServices;
         listen.Protocols = HttpProtocols.Http1; // otherwise Kestrel warns that HTTP/2 needs TLS
-        listen.UseLimits(refusal: RespWriter.ErrorOf(Errors.MaxClients));
+        listen.UseLimits(refusal: RespWriter.ErrorOf(Failure.MaxClients.Text));
         if (port.Certificates is { } certificates)
         {
             UseTlsOnDemand(listen, port, certificates);
@@ -181,16 +181,10 @@ internal sealed class RedisInstruments
         static _ => new OutcomeCounts()
     );
 
-    public RedisInstruments(IMeterFactory meters, ServerOptions options, Backend backend)
+    public RedisInstruments(IMeterFactory meters, ServerOptions options)
     {
         KeyValuePair<string, object?> node = NodeMeters.TagOf(options.Name);
         Meter meter = meters.CreateFor(options.Name, "Diststore.Redis");
-        meter.CreateObservableCounter(
-            "diststore.redis.script.repeats",
-            () => new Measurement<long>(backend.ScriptRunner.Repeats, node),
-            "{script}",
-            "Scripts that ran again, because one of their keys had changed."
-        );
         meter.CreateObservableCounter(
             "diststore.redis.commands",
             () => MeasureCommands(node),

@@ -173,6 +173,15 @@ public sealed class AccessTests : IDisposable
                 "CLIENT TRACKING ON BCAST"
             )
         );
+        Assert.Equal(
+            ["-NOPERM", "-NOPERM", "+OK", "-NOPERM", "-EXECABORT"],
+            await CodesAsync(shop, "SSUBSCRIBE other", "SPUBLISH other 1", "MULTI", "PUBLISH other 1", "EXEC")
+        );
+        Assert.Contains(
+            "only for channels",
+            await shop.AskAsync("EVAL return(redis.call('publish','other',1)) 0"),
+            StringComparison.Ordinal
+        );
         await root.SendAsync("SET other 1", "SET shop/a 1");
         await Eventually.TrueAsync(async () =>
             await shop.ReadAsync() is var push

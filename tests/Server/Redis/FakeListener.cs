@@ -6,15 +6,19 @@ using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Server.Tests.Redis;
 
-/// <summary>A client of RESP3 without a connection. It can subscribe and track keys.</summary>
+/// <summary>A client of RESP3 with a session, but without a connection.</summary>
 internal sealed class FakeListener : IClient
 {
-    private readonly RespWriter _replies = new(protocol: 3);
+    private readonly Session _session;
+    private Failure? _failure; // of the last command
 
-    public FakeListener(Backend backend) =>
-        Commands = new PushCommands(backend, new Mailbox(backend.NextSessionId(), this), _replies);
+    public FakeListener(Backend backend)
+    {
+        _session = new Session(backend, this, readsCopies: false);
+        _session.Replies.Protocol = 3;
+    }
 
-    public PushCommands Commands { get; }
+    public PushCommands Commands => _session.Pushes;
 
     public int MaxReplyBytes { get; set; } = int.MaxValue;
 
@@ -22,7 +26,7 @@ internal sealed class FakeListener : IClient
 
     public string Address => "";
 
-    public Rights Rights => Rights.Read;
+    public Rights Rights => Rights.Write;
 
     public string AllowedKeyPrefix => "";
 
@@ -30,23 +34,30 @@ internal sealed class FakeListener : IClient
 
     public CancellationToken Disconnected => CancellationToken.None;
 
+    /// <summary>Executes a command, and returns its replies with spaces for their line ends.</summary>
+    public async Task<string> AskAsync(string command)
+    {
+        _session.Add(new RespRequest(Array.ConvertAll(command.Split(' '), Encoding.Latin1.GetBytes), command.Length));
+        while (_session.HasCommands)
+        {
+            await _session.ExecuteAsync();
+        }
+
+        return TakeReplies();
+    }
+
     /// <summary>Executes a command, and drops its replies. Returns the error, or null.</summary>
     public async Task<string?> ExecuteAsync(string command)
     {
-        string[] words = command.Split(' ');
-        string? error = await Commands.ExecuteAsync(
-            words[0].ToLowerInvariant(),
-            Array.ConvertAll(words, Encoding.Latin1.GetBytes)
-        );
-        _replies.Clear();
-        return error;
+        await AskAsync(command);
+        return _failure?.Text;
     }
 
     /// <summary>Returns the waiting pushes, with spaces for their line ends.</summary>
     public string TakePushes()
     {
-        Commands.Mailbox.MoveTo(_replies, int.MaxValue);
-        return Encoding.Latin1.GetString(_replies.Take()).ReplaceLineEndings(" ").TrimEnd();
+        Commands.Mailbox.MoveTo(_session.Replies, int.MaxValue);
+        return TakeReplies();
     }
 
     public bool TryHoldReplies(int totalBytes) => totalBytes <= MaxReplyBytes;
@@ -63,9 +74,12 @@ internal sealed class FakeListener : IClient
 
     public void LogOut() => throw new NotSupportedException();
 
-    public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded = false) { }
+    public void OnCommand(CommandInfo info, string[] keys, Failure? failure, bool isForwarded) => _failure = failure;
 
-    public void OnSetupFailed(string error) => throw new NotSupportedException();
+    public void OnSetupFailed(string error) { }
 
-    public void TakeArrivedCommands() => throw new NotSupportedException();
+    public void TakeArrivedCommands() { }
+
+    private string TakeReplies() =>
+        Encoding.Latin1.GetString(_session.Replies.Take()).ReplaceLineEndings(" ").TrimEnd();
 }

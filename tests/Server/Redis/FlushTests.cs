@@ -2,7 +2,6 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
 using Diststore.Server.Limits;
-using Diststore.Server.Redis.Scripts;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
@@ -20,7 +19,6 @@ public sealed class FlushTests
     [InlineData("FLUSHDB", "redis/1/")]
     [InlineData("FLUSHDB ASYNC", "redis/1/")]
     [InlineData("FLUSHALL", "")]
-    [InlineData("SCRIPT FLUSH ASYNC", ScriptStore.Prefix)]
     public async Task A_flush_deletes_keys_that_are_rewritten_meanwhile(string flush, string prefix)
     {
         await using TestServer server = await TestServer.StartAsync(
@@ -153,7 +151,7 @@ public sealed class FlushTests
                 }
 
                 late = run;
-                time.Advance(Backend.MaxWait);
+                time.Advance(ClusterCalls.MaxWait);
                 return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
             },
         });

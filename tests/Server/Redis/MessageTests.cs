@@ -67,6 +67,60 @@ public sealed class MessageTests
     }
 
     [Fact]
+    public async Task Shard_channels_are_apart_from_channels_and_patterns()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire subscriber = await server.ConnectAsync();
+        using Wire publisher = await server.ConnectAsync();
+
+        string[] subscribed = await subscriber.SendAsync("PSUBSCRIBE *", "SSUBSCRIBE a", "SUBSCRIBE b");
+        string[] published = await publisher.SendAsync(
+            "SPUBLISH a 1",
+            "SPUBLISH b 2",
+            "PUBSUB SHARDNUMSUB a b",
+            "PUBSUB NUMSUB a",
+            "PUBSUB SHARDCHANNELS"
+        );
+
+        Assert.Equal(["[psubscribe * :1]", "[ssubscribe a :1]", "[subscribe b :2]"], subscribed);
+        Assert.Equal([":1", ":0", "[a :1 b :0]", "[a :0]", "[a]"], published);
+        Assert.Equal("[smessage a 1]", await subscriber.ReadAsync());
+        Assert.Equal("[pong ]", (await subscriber.SendAsync("PUNSUBSCRIBE", "UNSUBSCRIBE", "PING"))[^1]);
+        Assert.Equal(["[sunsubscribe a :0]", "+PONG"], await subscriber.SendAsync("SUNSUBSCRIBE", "PING"));
+    }
+
+    [Fact]
+    public async Task A_transaction_publishes_only_if_it_runs()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire subscriber = await server.ConnectAsync();
+        using Wire publisher = await server.ConnectAsync();
+        await subscriber.SendAsync("SUBSCRIBE a", "SSUBSCRIBE a");
+
+        string[] prevented = await publisher.SendAsync("WATCH k", "SET k 1", "MULTI", "PUBLISH a never", "EXEC");
+        string[] done = await publisher.SendAsync("MULTI", "PUBLISH a 1", "SPUBLISH a 2", "EXEC");
+        await publisher.AskAsync("EVAL redis.call('publish','a','3') 0");
+
+        Assert.Equal("*-1", prevented[^1]);
+        Assert.Equal("[:0 :0]", done[^1]);
+        Assert.Equal(["[message a 1]", "[smessage a 2]", "[message a 3]"], await subscriber.ReadAsync(3));
+    }
+
+    [Fact]
+    public async Task CLIENT_REPLY_suppresses_replies_but_no_pushes()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await client.AskAsync("HELLO 3");
+        string[] skipped = ["CLIENT REPLY SKIP", "INCR n", "INCR n"];
+        string[] silent = ["CLIENT REPLY OFF", "SUBSCRIBE a", "GET n", "KEYS *", "NOSUCH", "INCR n", "CLIENT REPLY ON"];
+
+        await client.WriteAsync(string.Concat(skipped.Concat(silent).Append("GET n").Select(Wire.Encode)));
+
+        Assert.Equal([":2", ">[subscribe a :1]", "+OK", "3"], await client.ReadAsync(4));
+    }
+
+    [Fact]
     public async Task A_poll_whose_reply_is_lost_gets_the_same_messages_and_none_arrives_twice()
     {
         await using TestServer server = await TestServer.StartAsync(store: static node => new SlowStore(node)

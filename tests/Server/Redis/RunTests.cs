@@ -1,9 +1,11 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
+using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Server.Tests.Redis;
 
@@ -234,7 +236,7 @@ public sealed class RunTests
             await waiting.Task;
         }
 
-        await time.FireAsync(Backend.MaxWaitWithoutClient);
+        await time.FireAsync(ClusterCalls.MaxWaitWithoutClient);
 
         Assert.True((await waiting.Task).IsCancellationRequested);
     }
@@ -289,6 +291,106 @@ public sealed class RunTests
         Assert.Equal(":1", await client.AskAsync("DEL cache"));
         Assert.Equal("+OK", await client.AskAsync("SET more 1"));
         await Eventually.TrueAsync(() => server.Node.Availability.IsWritable);
+    }
+
+    [Fact]
+    public async Task A_script_whose_outcome_is_unknown_is_withdrawn_and_never_runs()
+    {
+        Transaction? late = null;
+        await using TestServer server = await StartAsync(
+            (node, run) =>
+            {
+                late ??= run;
+                return run == late
+                    ? Task.FromResult(new WriteResult(WriteOutcome.Unknown, default, ""))
+                    : node.WriteAsync(run).AsTask();
+            }
+        );
+        using Wire client = await server.ConnectAsync();
+        string argument = new('x', RunSender.MaxSharedBytes); // so that the run has a request of its own
+
+        string reply = await client.AskAsync($"EVAL return(redis.call('incr','n')) 0 {argument}");
+        await server.Node.WriteAsync(late!);
+
+        Assert.StartsWith("-LOADING nothing was done", reply, StringComparison.Ordinal);
+        Assert.Equal(":1", await client.AskAsync("INCR n"));
+    }
+
+    [Fact]
+    public async Task After_a_slow_command_the_next_run_goes_alone_with_the_time_of_the_whole_run()
+    {
+        var runs = new List<Transaction>();
+        await using TestServer server = await StartAsync(
+            async (node, run) =>
+            {
+                runs.Add(run);
+                WriteResult result = await node.WriteAsync(run);
+                TimeSpan[] times = [.. run.Commands!.Select(TimeOf)];
+                return result with { Run = result.Run! with { Times = times } };
+            }
+        );
+        using Wire client = await server.ConnectAsync();
+
+        await client.SendAsync("INCR 4", "INCR 4");
+        await client.SendAsync("INCR 6", "INCR 1");
+        await client.SendAsync("INCR 1");
+        await client.SendAsync("INCR 1");
+
+        Assert.Equal([0, 0, 7, 0], runs.Select(static run => run.ClientTime.Milliseconds));
+        Assert.Equal([true, true, false, true], runs.Select(static run => run.RunLengths is not null));
+
+        // The key is the time in milliseconds.
+        static TimeSpan TimeOf(Command command) => TimeSpan.FromMilliseconds(command.Keys[0][0] - '0');
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Only_the_reads_that_need_pages_go_to_the_primary_and_they_share_a_run(bool readsCopies)
+    {
+        var reads = new List<Transaction>();
+        await using TestServer server = await StartAsync(
+            (node, run) =>
+            {
+                reads.Add(run);
+                return node.WriteAsync(run).AsTask();
+            }
+        );
+        using Wire client = await server.ConnectAsync(readsCopies);
+        await client.SendAsync("RPUSH small a", $"RPUSH paged {string.Join(' ', Enumerable.Range(0, 3000))}");
+        reads.Clear();
+
+        string[] replies = await client.SendAsync("LINDEX small 0", "TYPE paged", "LINDEX paged 7", "LINDEX paged -1");
+
+        Assert.Equal(["a", "+list", "7", "2999"], replies);
+        Transaction run = Assert.Single(reads);
+        Assert.True(run.IsRead);
+        Assert.Equal(2, run.Commands!.Length);
+        Assert.StartsWith("-ERR numkeys", await client.AskAsync("SINTERCARD 0 small"), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("LPOP list", true)]
+    [InlineData("EVAL return(redis.call('get','text')) 0", true)]
+    [InlineData("MULTI,LPOP list,EXEC", true)]
+    [InlineData("MULTI,INCR n,GET text,EXEC", false)]
+    [InlineData("GETSET text new", false)]
+    public async Task At_the_memory_limit_a_reply_with_removed_elements_is_kept(string commands, bool isKept)
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        var client = new FakeListener(server.Services.GetRequiredService<Backend>());
+        string value = new('x', 1000);
+        await client.AskAsync($"SET text {value}");
+        await client.AskAsync($"RPUSH list {value}");
+        client.MaxReplyBytes = 0;
+
+        string reply = "";
+        foreach (string command in commands.Split(','))
+        {
+            reply = await client.AskAsync(command);
+        }
+
+        Assert.EndsWith(isKept ? value : Errors.ReplyLost, reply, StringComparison.Ordinal);
     }
 
     private static Task<TestServer> StartAsync(

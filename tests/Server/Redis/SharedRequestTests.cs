@@ -2,6 +2,7 @@ using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
+using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -31,7 +32,7 @@ public sealed class SharedRequestTests : IAsyncLifetime
         _write = request => Node.WriteAsync(request).AsTask();
         var isFirstSent = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var store = new SlowStore(Node) { OnWrite = OnWriteAsync };
-        _backend = new Backend(store, _time, Random.Shared, NullLogger.Instance) { MaxValueBytes = Command.MaxBytes };
+        _backend = new Backend(store, _time, Random.Shared, NullLogger.Instance, Command.MaxBytes);
         _ = SendAsync("SET first 1");
         await isFirstSent.Task.WaitAsync(Eventually.Timeout);
 
@@ -163,13 +164,54 @@ public sealed class SharedRequestTests : IAsyncLifetime
         await isSent.Task.WaitAsync(Eventually.Timeout);
 
         await gone.CancelAsync();
-        await _time.FireAsync(Backend.MaxWaitWithoutClient);
+        await _time.FireAsync(ClusterCalls.MaxWaitWithoutClient);
         lostReply.SetResult(Unknown);
         string[] replies = await Task.WhenAll(runs);
 
         Assert.Equal([expected, ":1"], replies);
         Assert.True((await Node.WriteAsync(_requests[0])).IsReplay); // the first attempt arrives late
         Assert.Equal(":2", await SendAsync("INCR stays"));
+    }
+
+    [Theory]
+    [InlineData(true, ":7")]
+    [InlineData(false, "LOADING")]
+    public async Task After_an_unknown_outcome_a_script_is_not_sent_again_and_the_other_runs_count_once(
+        bool wasDone,
+        string expected
+    )
+    {
+        _write = async request =>
+        {
+            bool isFirstAttempt = request.HasScript && !request.IsRepeat;
+            WriteResult result = wasDone || !isFirstAttempt ? await Node.WriteAsync(request) : Unknown;
+            return isFirstAttempt ? Unknown : result;
+        };
+        Task<string>[] runs = [SendAsync("INCR n"), SendAsync("EVAL return(7) 0")];
+        _firstMayEnd.SetResult();
+        await _time.FireAsync(ClusterCalls.RetryPause);
+
+        string[] replies = await Task.WhenAll(runs);
+
+        Assert.Equal([":1", expected], replies);
+        Assert.Single(_requests, static request => request.HasScript && !request.IsWithdrawn);
+    }
+
+    [Fact]
+    public async Task Each_run_gets_the_times_of_its_own_commands()
+    {
+        _write = async request =>
+        {
+            WriteResult result = await Node.WriteAsync(request);
+            TimeSpan[] times = [.. request.Commands!.Select(static (_, index) => TimeSpan.FromTicks(index))];
+            return result with { Run = result.Run! with { Times = times } };
+        };
+        Task<RunOutcome> first = _backend.Runs.SendAsync([Parse("INCR a")], mayWrite: true);
+        Task<RunOutcome> second = _backend.Runs.SendAsync([Parse("INCR a"), Parse("INCR b")], mayWrite: true);
+        _firstMayEnd.SetResult();
+
+        Assert.Equal([0L], (await first).Result!.Times!.Select(static time => time.Ticks));
+        Assert.Equal([1L, 2L], (await second).Result!.Times!.Select(static time => time.Ticks));
     }
 
     private Task<string> SendAsync(params string[] commands) => SendAsync(commands, CancellationToken.None);
@@ -180,7 +222,7 @@ public sealed class SharedRequestTests : IAsyncLifetime
         RunOutcome outcome = await _backend
             .Runs.SendAsync([.. commands.Select(Parse)], mayWrite: true, clientGone: clientGone)
             .WaitAsync(Eventually.Timeout, CancellationToken.None);
-        return outcome.Error?.Split(' ')[0] ?? string.Join(' ', outcome.Result!.Replies.Select(FirstWord));
+        return outcome.Failure?.Code ?? string.Join(' ', outcome.Result!.Replies.Select(FirstWord));
 
         static string FirstWord(byte[]? reply) =>
             reply is null ? "lost" : Encoding.Latin1.GetString(reply).Split(' ', '\r')[0];
@@ -189,6 +231,9 @@ public sealed class SharedRequestTests : IAsyncLifetime
     private static Command Parse(string command)
     {
         string[] words = command.Split(' ');
-        return new Command([.. words.Select(Encoding.ASCII.GetBytes)], Keys: [words[1]], ReadsValues: true);
+        byte[][] arguments = Array.ConvertAll(words, Encoding.ASCII.GetBytes);
+        CommandInfo info = CommandTable.Find(arguments[0])!;
+        Assert.Null(info.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys));
+        return info.ToCommand(arguments, keys, protocol: 2, new ScriptScope(Database: 0, AllowedPrefix: ""));
     }
 }

@@ -40,12 +40,18 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
         CertificateFiles? certificates = null,
         bool requiresTls = false,
         Func<Node, IDiststore>? store = null,
-        TimeProvider? portTime = null
+        TimeProvider? portTime = null,
+        int pageBytes = 4096
     )
     {
         TimeProvider time = TimeProvider.System;
         var transport = new SingleNodeTransport(Name, time, new Random());
-        var usual = new NodeSettings { Name = Name, Commands = CommandEvaluator.Instance };
+        var usual = new NodeSettings
+        {
+            Name = Name,
+            Commands = new CommandEvaluator(pageBytes),
+            CommandThread = new CommandThread(time, onStuck: Environment.FailFast),
+        };
         var memory = new MemoryStore(Guid.NewGuid(), time);
         Node node = transport.Node = new Node(
             settings?.Invoke(usual) ?? usual,

@@ -83,6 +83,18 @@ public sealed class TrackingTests
     }
 
     [Fact]
+    public async Task A_key_that_a_script_changes_without_declaring_it_is_invalidated_at_once()
+    {
+        await using TestServer server = await StartAsync();
+        using Wire client = await TrackAsync(server);
+        await client.AskAsync("GET a");
+        _isCutOff = true;
+
+        Assert.Equal(":1", await client.AskAsync("EVAL return(redis.call('incr','a')) 0"));
+        Assert.Equal(">[invalidate [a]]", await client.ReadAsync());
+    }
+
+    [Fact]
     public async Task A_client_drops_all_keys_while_the_process_cannot_learn_of_changes()
     {
         await using TestServer server = await StartAsync();

@@ -153,7 +153,7 @@ public sealed class UnreadRepliesTests
 
         string[] replies = await client.SendAsync(["MULTI", .. Enumerable.Repeat("COMMAND", 200), "DISCARD"]);
 
-        Assert.Contains($"-{Errors.NoMemory}", replies);
+        Assert.Contains($"-{Failure.NoMemory.Text}", replies);
         Assert.Equal("+OK", replies[^1]);
     }
 

@@ -1,4 +1,6 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Redis.Protocol;
+using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Server.Redis.Commands;
 
@@ -50,13 +52,40 @@ internal enum CommandTraits
 
     /// <summary>It works on collections.</summary>
     Pages = ReadsValues | Slow,
+
+    /// <summary>A client may send it without an access token.</summary>
+    BeforeAuthentication = 1 << 8,
+
+    /// <summary>A subscriber may send it in RESP2.</summary>
+    WhileSubscribed = 1 << 9,
+
+    /// <summary>It can change the access token or the protocol, so it waits for all earlier commands.</summary>
+    ChangesConnection = 1 << 10,
+
+    /// <summary>It is refused inside MULTI.</summary>
+    NotInTransaction = 1 << 11,
+
+    /// <summary>It begins or ends a transaction, and so never becomes a part of one.</summary>
+    ControlsTransaction = 1 << 12,
+
+    /// <summary>The session remembers the versions of its keys for the next transaction.</summary>
+    Watches = 1 << 13,
+
+    /// <summary>It deletes all keys of a database. The audit log always records it.</summary>
+    Flushes = 1 << 14,
+
+    /// <summary>It concerns all databases, and not only the selected one.</summary>
+    AllDatabases = 1 << 15,
+
+    /// <summary>Its channel is a shard channel.</summary>
+    Sharded = 1 << 16,
 }
 
 /// <summary>A row of the <see cref="CommandTable"/>.</summary>
 /// <param name="Name">The name in lower case.</param>
 /// <param name="Arity">The number of arguments with the name; if negative, the minimum.</param>
 /// <param name="Kind">Says where it runs.</param>
-/// <param name="Evaluate">Evaluates it and writes its reply, or throws <see cref="Protocol.CommandException"/>.</param>
+/// <param name="Evaluate">Evaluates it and writes its reply, or throws <see cref="CommandException"/>.</param>
 /// <param name="Traits">Its properties.</param>
 /// <param name="KeySpec">Its keys; null for the first argument, or for none without <paramref name="Evaluate"/>.</param>
 internal sealed record CommandInfo(
@@ -76,6 +105,23 @@ internal sealed record CommandInfo(
 
     /// <summary>Returns the database that the arguments name for the second key; null if they name no valid one.</summary>
     public Func<byte[][], int?>? SecondKeyDatabase { get; init; }
+
+    /// <summary>Executes it in the session, without the cluster. Writes the reply, or returns the failure.</summary>
+    public Func<Session, byte[][], Failure?>? Execute { get; init; }
+
+    /// <summary>Like <see cref="Execute"/>, but after all earlier commands, and with calls to the cluster.</summary>
+    public Func<Session, byte[][], Task<Failure?>>? ExecuteAsync { get; init; }
+
+    /// <summary>
+    /// Returns whether the arguments make it a <em>setup command</em>, such as SUBSCRIBE. Client libraries send these
+    /// when they connect, and never retry them. So a setup command runs even if an earlier command has failed, and a
+    /// temporary failure closes the connection.
+    /// </summary>
+    public Func<byte[][], bool>? IsSetupWith { get; init; }
+
+    /// <summary>True if it can change keys or publish, and so needs the right to write.</summary>
+    public bool MayWrite =>
+        Kind is CommandKind.Write or CommandKind.Script or CommandKind.Publish || Has(CommandTraits.Flushes);
 
     /// <summary>The kind of work that it needs at the primary.</summary>
     public CommandWork Work

@@ -9,6 +9,8 @@ internal static class Errors
 {
     public const string Syntax = "ERR syntax error";
     public const string NoInteger = "ERR value is not an integer or out of range";
+    public const string NoNegation =
+        "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";
     public const string NoFloat = "ERR value is not a valid float";
     public const string NoDatabase = "ERR DB index is out of range";
     public const string WrongType = "WRONGTYPE Operation against a key holding the wrong kind of value";
@@ -22,38 +24,13 @@ internal static class Errors
     public const string DataLimitReached =
         "OOM command not allowed when used memory > 'maxmemory': the data has reached 90 % of Data:MaxBytes";
     public const string LostPrimary = "LOADING this process reaches no primary; try again, or try another one";
-
-    /// <summary>This process has no memory for the command or its reply at the moment.</summary>
-    public const string NoMemory = "LOADING nothing was done: Limits:MaxBytesInFlight is reached; try again";
-    public const string EarlierFailed =
-        "LOADING nothing was done: the cluster has failed an earlier command of this connection; try again";
     public const string PipelineTooLong =
         "LOADING this command and all later ones were not executed: they exceed Limits:MaxBytesInFlight, "
         + "and the client reads no replies; send shorter pipelines";
-    public const string MaxClients = "ERR max number of clients reached";
-    public const string TooManySubscriptions = "OOM this process has too many subscriptions";
-    public const string TooManyPrefixes = "OOM this process tracks too many prefixes";
     public const string ReplyLost = "ERR done, but the reply was lost";
-    public const string TooLarge =
-        "ERR the values and replies of this command come to more than 4 MiB; use several commands";
 
     private const int MaxQuotedBytes = 128;
     private const int MaxQuotedArguments = 4;
-
-    /// <summary>
-    /// Returns the error for a command that had no effect and can be repeated. Redis uses the code LOADING while it
-    /// starts, so clients treat it as temporary.
-    /// </summary>
-    public static string NothingDone(string? reason) => $"LOADING nothing was done: {reason}";
-
-    /// <summary>Returns whether an error is one of <see cref="NothingDone"/>.</summary>
-    public static bool IsNothingDone(string? error) => CodeOf(error) == "LOADING";
-
-    /// <summary>Returns the error for a write whose outcome is unknown.</summary>
-    public static string UnknownOutcome(string? reason) => $"UNKNOWN the write may have taken effect: {reason}";
-
-    /// <summary>Returns the reason in an error of <see cref="NothingDone"/> or <see cref="UnknownOutcome"/>.</summary>
-    public static string ReasonOf(string error) => error.Split(": ", 2)[^1];
 
     /// <summary>Returns the error for an unexpected exception.</summary>
     public static string Internal(Exception exception) =>
@@ -66,18 +43,6 @@ internal static class Errors
         bool isError = reply.Length >= 3 && reply[0] == '-';
         return isError ? Encoding.UTF8.GetString(reply[1..^2]) : null;
     }
-
-    /// <summary>
-    /// Returns whether an error comes from a failure of the cluster, rather than from a wrong command.
-    /// </summary>
-    public static bool IsClusterFailure(string? error) => CodeOf(error) is "LOADING" or "UNKNOWN";
-
-    /// <summary>Returns the first word of an error, or null if there is no error.</summary>
-    public static string? CodeOf(string? error) => error?.Split(' ', 2)[0];
-
-    /// <summary>Returns whether a later attempt can succeed without an operator.</summary>
-    public static bool IsTemporary(string? error) =>
-        IsClusterFailure(error) || error is TooManySubscriptions or TooManyPrefixes;
 
     public static string Arity(string command) => $"ERR wrong number of arguments for '{command}' command";
 

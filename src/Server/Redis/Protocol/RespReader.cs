@@ -13,16 +13,17 @@ namespace Diststore.Server.Redis.Protocol;
 /// True if the connection closes in case this request is refused. The flag is set for protocol errors, for a lack of
 /// memory, and for every inline command.
 /// </param>
-/// <param name="SkippedName">
-/// The name of a skipped command, in upper case. Null if the command was not skipped, or was skipped before its name
-/// was complete.
+/// <param name="Skipped">
+/// The row of a skipped command. Null if the command was not skipped, or was skipped before its name was complete.
 /// </param>
+/// <param name="LacksMemory">True if the command was skipped at the memory limit.</param>
 internal readonly record struct RespRequest(
     byte[][] Arguments,
     int SizeBytes,
     string? Error = null,
     bool ClosesIfRefused = false,
-    string? SkippedName = null
+    CommandInfo? Skipped = null,
+    bool LacksMemory = false
 );
 
 /// <summary>
@@ -58,8 +59,8 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
     private int _completeArguments;
     private int _argumentLength; // of the current argument
     private long _argumentBytesToCome; // of the current argument, with its line end; 0 before its "$" line
-    private string? _skipError; // the reason why the current command is skipped; null if it is not
-    private string? _skippedName;
+    private Failure? _skipFailure; // the reason why the current command is skipped; null if it is not
+    private CommandInfo? _skipped;
 
     /// <summary>True if the client has authenticated, or needs no access token.</summary>
     public bool IsAuthenticated { get; set; }
@@ -69,7 +70,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
 
     private int MaxCommandBytes => _maxArgumentBytes + ExtraCommandBytes;
 
-    private bool IsSkipping => _skipError is not null;
+    private bool IsSkipping => _skipFailure is not null;
 
     private static ReadOnlySpan<byte> Blanks => " \t\r"u8;
 
@@ -97,8 +98,8 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         _arguments = [];
         _announcedArguments = 0;
         _completeArguments = 0;
-        _skipError = null;
-        _skippedName = null;
+        _skipFailure = null;
+        _skipped = null;
         HeldBytes = 0;
     }
 
@@ -226,8 +227,15 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
 
         // A command that was skipped for lack of memory may be WATCH or MULTI. The next commands must not run without
         // their WATCH or MULTI, so a lack of memory closes the connection.
-        bool lacksMemory = _skipError == Errors.NoMemory;
-        return new RespRequest(_arguments, HeldBytes, _skipError, ClosesIfRefused: lacksMemory, _skippedName);
+        bool lacksMemory = _skipFailure is { IsTemporary: true };
+        return new RespRequest(
+            _arguments,
+            HeldBytes,
+            _skipFailure?.Text,
+            ClosesIfRefused: lacksMemory,
+            _skipped,
+            lacksMemory
+        );
     }
 
     // A full buffer grows to at least four times its size, but never beyond the length of the argument.
@@ -259,7 +267,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
 
         if (!tryReserveTotal(HeldBytes + bytes))
         {
-            Skip(Errors.NoMemory);
+            Skip(Failure.NoMemory);
             return false;
         }
 
@@ -267,15 +275,15 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         return true;
     }
 
-    private void Skip(string error)
+    private void Skip(Failure failure)
     {
         if (IsSkipping)
         {
             return;
         }
 
-        _skipError = error;
-        _skippedName = _completeArguments > 0 ? Call.Option(_arguments[0]) : null;
+        _skipFailure = failure;
+        _skipped = _completeArguments > 0 ? CommandTable.Find(_arguments[0]) : null;
         _arguments = [];
         HeldBytes = 0;
     }

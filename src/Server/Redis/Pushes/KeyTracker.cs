@@ -33,7 +33,7 @@ internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
 /// makes the clients drop all keys. A "stored" key is a client's key in the form that the cluster stores: with the
 /// prefix of its database, and encoded if necessary. Thread-safe.
 /// </summary>
-internal sealed partial class KeyTracker(Backend backend)
+internal sealed partial class KeyTracker(ClusterCalls cluster, PushMessages pushes, MessageRouter messages)
 {
     /// <summary>
     /// The channel to which a client subscribes to get the redirected invalidations of other clients.
@@ -63,14 +63,14 @@ internal sealed partial class KeyTracker(Backend backend)
     /// error, the tracking is unchanged. <paramref name="redirect"/> is the new value of
     /// <see cref="Tracking.RedirectSessionId"/>.
     /// </summary>
-    public async Task<string?> AddAsync(Tracking tracking, string[] prefixes, int redirect)
+    public async Task<Failure?> AddAsync(Tracking tracking, string[] prefixes, int redirect)
     {
         Task firstPollEnded;
         lock (_lock)
         {
             if (!TryAddPrefixes(tracking, prefixes))
             {
-                return Errors.TooManyPrefixes;
+                return new Failure(FailureKind.NoRoom, "OOM this process tracks too many prefixes");
             }
 
             tracking.RedirectSessionId = redirect;
@@ -129,6 +129,15 @@ internal sealed partial class KeyTracker(Backend backend)
         }
     }
 
+    /// <summary>Does the same for the keys that a script has changed without declaring them.</summary>
+    public void OnWritten(KeyVersion[] changes)
+    {
+        if (_firstPoll is not null)
+        {
+            NotifyKeyTrackers(changes.Select(static change => change.Key));
+        }
+    }
+
     // Returns a stored key in the form that clients use; null if the key belongs to no database.
     private static string? ClientKeyOf(string stored)
     {
@@ -155,7 +164,7 @@ internal sealed partial class KeyTracker(Backend backend)
     private Task StartPolling()
     {
         var firstPollEnded = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        Backend.RunInBackground(() => PollAsync(firstPollEnded));
+        ClusterCalls.RunInBackground(() => PollAsync(firstPollEnded));
         return firstPollEnded.Task;
     }
 
@@ -173,7 +182,7 @@ internal sealed partial class KeyTracker(Backend backend)
         FreshnessTimestamp currentAsOf = FreshnessTimestamp.Never;
         while (!TryStopPolling())
         {
-            FreshnessTimestamp sentAt = FreshnessTimestamp.Now(backend.Time);
+            FreshnessTimestamp sentAt = FreshnessTimestamp.Now(cluster.Time);
             GatewayInvalidationReply? reply = await PollOnceOrNullAsync(request);
             if (reply?.Page is { } page)
             {
@@ -185,7 +194,7 @@ internal sealed partial class KeyTracker(Backend backend)
                 };
                 if (page.IsComplete)
                 {
-                    currentAsOf = sentAt.Minus(page.Age, backend.Time);
+                    currentAsOf = sentAt.Minus(page.Age, cluster.Time);
                 }
 
                 string[] keys = [.. page.Changes.Select(static change => change.Key).Distinct()];
@@ -193,7 +202,7 @@ internal sealed partial class KeyTracker(Backend backend)
                 NotifyPrefixTrackers(keys);
             }
 
-            bool isStale = currentAsOf.Age(backend.Time) > MaxInvalidationAge;
+            bool isStale = currentAsOf.Age(cluster.Time) > MaxInvalidationAge;
             bool mayHaveMissedChanges = isStale || reply?.Page.RequiresReset == true;
 
             // Clients read only after the first poll has ended, so at that poll they have no keys to drop. TrySetResult
@@ -211,7 +220,7 @@ internal sealed partial class KeyTracker(Backend backend)
             if (!hasMorePages)
             {
                 bool mustBackOff = isStale || reply is null || reply.IsBusy;
-                await Task.Delay(mustBackOff ? Backend.RetryPause : PauseAfterChanges, backend.Time);
+                await Task.Delay(mustBackOff ? ClusterCalls.RetryPause : PauseAfterChanges, cluster.Time);
             }
         }
 
@@ -237,11 +246,11 @@ internal sealed partial class KeyTracker(Backend backend)
     {
         try
         {
-            return await backend.Store.GetInvalidationsAsync(request).AsTask().WaitAsync(PollTimeout, backend.Time);
+            return await cluster.Store.GetInvalidationsAsync(request).AsTask().WaitAsync(PollTimeout, cluster.Time);
         }
         catch (Exception exception)
         {
-            LogPollFailed(backend.Logger, exception.Message);
+            LogPollFailed(cluster.Logger, exception.Message);
             return null;
         }
     }
@@ -339,18 +348,13 @@ internal sealed partial class KeyTracker(Backend backend)
             {
                 // Without a redirect, the client gets the RESP3 push "invalidate". With a redirect (below), the target
                 // gets a message on a channel, as RESP2 requires.
-                direct ??= backend.Pushes.Create(EncodeKeys(keys, protocol: 3), isTailCounted: false, "invalidate");
+                direct ??= pushes.Create(EncodeKeys(keys, protocol: 3), isTailCounted: false, "invalidate");
                 client.Mailbox.TryAdd(direct);
                 continue;
             }
 
-            redirected ??= backend.Pushes.Create(
-                EncodeKeys(keys, protocol: 2),
-                isTailCounted: false,
-                "message",
-                Channel
-            );
-            if (!backend.Messages.TrySend(Channel, client.RedirectSessionId, redirected))
+            redirected ??= pushes.Create(EncodeKeys(keys, protocol: 2), isTailCounted: false, "message", Channel);
+            if (!messages.TrySend(Channel, client.RedirectSessionId, redirected))
             {
                 // The target of the redirect has gone. The tracking client would miss invalidations, so it is
                 // disconnected.

@@ -10,10 +10,20 @@ namespace Diststore.Server.Redis.Pushes;
 
 /// <summary>The outcome of publishing messages.</summary>
 /// <param name="Receivers">The number of receivers of each message; null after an error.</param>
-/// <param name="Error">The error, or null.</param>
-internal readonly record struct PublishOutcome(int[]? Receivers, string? Error)
+/// <param name="Failure">The failure, or null.</param>
+internal readonly record struct PublishOutcome(int[]? Receivers, Failure? Failure)
 {
-    public static PublishOutcome Failed(string error) => new(Receivers: null, error);
+    public static PublishOutcome Failed(Failure failure) => new(Receivers: null, failure);
+}
+
+/// <summary>The kinds of names to which a client can subscribe.</summary>
+internal enum SubscriptionKind
+{
+    Channel = 0,
+    Pattern = 1,
+
+    /// <summary>A channel of SPUBLISH. There are no shards here, but its name is apart from the others.</summary>
+    ShardChannel = 2,
 }
 
 /// <summary>The confirmation that a subscription has ended.</summary>
@@ -32,12 +42,15 @@ internal readonly record struct Unsubscribed(string? Name, int Remaining);
     "CA1001",
     Justification = "A semaphore without a wait handle has nothing to dispose of."
 )]
-internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Guid publisherId)
+internal sealed partial class MessageRouter(
+    ClusterCalls cluster,
+    PushMessages pushes,
+    IMessageBus bus,
+    Guid publisherId
+)
 {
     /// <summary>The maximum length of a channel, in bytes.</summary>
     public const int MaxChannelBytes = 1024;
-
-    private const string NoAnswerReason = "no primary answered in time";
 
     // With up to this many patterns in the process, no subscriber is disconnected for slow matching.
     private const int MaxHarmlessPatterns = 32;
@@ -45,15 +58,16 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     // The time that matching the messages of one poll against the patterns may take. See LimitMatchingTime.
     private static readonly TimeSpan MaxMatchingTime = TimeSpan.FromMilliseconds(100);
 
-    // The time for which a link stays open without subscribers. This time exceeds Backend.MaxWait, so a link cannot end
-    // while the SUBSCRIBE that has opened it still waits.
-    private static readonly TimeSpan UnusedLinkLifetime = Backend.MaxWait + TimeSpan.FromSeconds(1);
+    // The time for which a link stays open without subscribers. This time exceeds ClusterCalls.MaxWait, so a link
+    // cannot end while the SUBSCRIBE that has opened it still waits.
+    private static readonly TimeSpan UnusedLinkLifetime = ClusterCalls.MaxWait + TimeSpan.FromSeconds(1);
 
     private static readonly MessageReply TimedOut = new(MessageOutcome.Unknown);
 
     private readonly SemaphoreSlim _countingLock = new(1); // admits one call of CountSubscribersAsync at a time
-    private readonly Lock _lock = new(); // guards the next four fields
+    private readonly Lock _lock = new(); // guards the next five fields
     private readonly Listeners<Mailbox> _channels = new(maxBytes: 64 << 20);
+    private readonly Listeners<Mailbox> _shardChannels = new(maxBytes: 16 << 20);
     private readonly Listeners<Mailbox> _patterns = new(maxBytes: 1 << 20); // low: each message tries every pattern
     private Task<bool>? _link; // completes with true when the link is open; null without a link
     private long _lastSubscribeAt; // the timestamp of the last attempt to subscribe
@@ -73,18 +87,18 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     /// Returns the number of subscribers of each channel, or the error. Only one call runs at a time, so that clients
     /// without the right to write cannot overload the primary.
     /// </summary>
-    public async Task<PublishOutcome> CountSubscribersAsync(byte[][] channels)
+    public async Task<PublishOutcome> CountSubscribersAsync(byte[][] channels, bool isSharded)
     {
-        long began = backend.Time.GetTimestamp();
-        if (!await _countingLock.WaitAsync(Backend.MaxWait / 2))
+        long began = cluster.Time.GetTimestamp();
+        if (!await _countingLock.WaitAsync(ClusterCalls.MaxWait / 2))
         {
-            return PublishOutcome.Failed(Errors.NothingDone("too many clients count subscribers"));
+            return PublishOutcome.Failed(Failure.NothingDone("too many clients count subscribers"));
         }
 
         try
         {
             // A message without a payload is not delivered. Such a message only counts the subscribers.
-            Message[] probes = [.. channels.Select(static channel => new Message(channel, Payload: null))];
+            Message[] probes = [.. channels.Select(channel => new Message(channel, Payload: null, isSharded))];
             return await PublishAsync(probes, began);
         }
         finally
@@ -95,12 +109,12 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
 
     /// <summary>
     /// Publishes the messages of a command. <paramref name="began"/> is the timestamp of the command's start, from
-    /// which <see cref="Backend.MaxWait"/> counts. Returns the number of receivers of each message, or the error.
+    /// which <see cref="ClusterCalls.MaxWait"/> counts. Returns the number of receivers of each message, or the error.
     /// </summary>
     public async Task<PublishOutcome> PublishAsync(Message[] messages, long began)
     {
         // Attempts begin only in the first half of MaxWait, so that the last attempt still has time for its reply.
-        while (backend.Time.GetElapsedTime(began) < Backend.MaxWait / 2)
+        while (cluster.Time.GetElapsedTime(began) < ClusterCalls.MaxWait / 2)
         {
             // After an unknown outcome, empty requests are sent until a primary answers one. Otherwise every message
             // until the failover would have an unknown outcome too.
@@ -112,92 +126,102 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
             switch (reply.Outcome)
             {
                 case MessageOutcome.Done when isSettled:
-                    return new PublishOutcome(reply.Receivers, Error: null);
+                    return new PublishOutcome(reply.Receivers, Failure: null);
                 case MessageOutcome.Done: // the request was empty, so the next round sends the messages
                     Interlocked.Exchange(ref _settledOutcomes, unknownCount);
                     break;
                 case MessageOutcome.Unknown when isSettled:
                     Interlocked.Increment(ref _unknownOutcomes);
-                    return PublishOutcome.Failed($"UNKNOWN the message may have been published: {NoAnswerReason}");
+                    string text = $"UNKNOWN the message may have been published: {ClusterCalls.NoAnswer}";
+                    return PublishOutcome.Failed(new Failure(FailureKind.Unknown, text));
                 default:
-                    await Task.Delay(Backend.RetryPause, backend.Time);
+                    await Task.Delay(ClusterCalls.RetryPause, cluster.Time);
                     break;
             }
         }
 
-        return PublishOutcome.Failed(Errors.NothingDone($"{NoAnswerReason}, or too many messages wait there"));
+        return PublishOutcome.Failed(Failure.NothingDone($"{ClusterCalls.NoAnswer}, or too many messages wait there"));
     }
 
     /// <summary>
     /// Adds channels or patterns. Calls <paramref name="confirm"/> with each name and the client's new number of
-    /// subscriptions. Waits up to <see cref="Backend.MaxWait"/> for a primary. Returns the error, or null.
+    /// subscriptions. Waits up to <see cref="ClusterCalls.MaxWait"/> for a primary. Returns the error, or null.
     /// </summary>
-    public async Task<string?> SubscribeAsync(
+    public async Task<Failure?> SubscribeAsync(
         Mailbox mailbox,
         string[] names,
-        bool arePatterns,
+        SubscriptionKind kind,
         Action<string, int> confirm
     )
     {
-        long began = backend.Time.GetTimestamp();
-        while (backend.Time.GetElapsedTime(began) < Backend.MaxWait)
+        long began = cluster.Time.GetTimestamp();
+        while (cluster.Time.GetElapsedTime(began) < ClusterCalls.MaxWait)
         {
             Task<bool> link;
             lock (_lock)
             {
-                _lastSubscribeAt = backend.Time.GetTimestamp();
+                _lastSubscribeAt = cluster.Time.GetTimestamp();
                 _link ??= OpenLink();
                 link = _link;
             }
 
-            bool isOpen = await backend.WithinMaxWaitAsync(new ValueTask<bool>(link), began, late: false);
+            bool isOpen = await cluster.WithinMaxWaitAsync(new ValueTask<bool>(link), began, late: false);
             lock (_lock)
             {
                 // The link may have ended during the wait. Subscribers of an ended link would get no messages.
                 if (isOpen && link == _link)
                 {
-                    return Subscribe(mailbox, names, arePatterns, confirm);
+                    return Subscribe(mailbox, names, kind, confirm);
                 }
             }
 
-            await Task.Delay(Backend.RetryPause, backend.Time);
+            await Task.Delay(ClusterCalls.RetryPause, cluster.Time);
         }
 
-        return Errors.NothingDone(NoAnswerReason);
+        return Failure.NothingDone(ClusterCalls.NoAnswer);
     }
 
     /// <summary>
     /// Removes the named channels or patterns, or all if there are no names. Returns each removed name with the
     /// client's remaining number of subscriptions.
     /// </summary>
-    public List<Unsubscribed> Unsubscribe(Mailbox mailbox, string[] names, bool arePatterns)
+    public List<Unsubscribed> Unsubscribe(Mailbox mailbox, string[] names, SubscriptionKind kind)
     {
         lock (_lock)
         {
-            Listeners<Mailbox> listeners = ListenersOf(arePatterns);
+            Listeners<Mailbox> listeners = ListenersOf(kind);
             string[] toRemove = names.Length > 0 ? names : [.. listeners.NamesOf(mailbox)];
             if (toRemove.Length == 0)
             {
-                return [new Unsubscribed(Name: null, CountSubscriptions(mailbox))];
+                return [new Unsubscribed(Name: null, CountSubscriptions(mailbox, kind))];
             }
 
             var removed = new List<Unsubscribed>();
             foreach (string name in toRemove)
             {
                 listeners.Remove(mailbox, name);
-                removed.Add(new Unsubscribed(name, CountSubscriptions(mailbox)));
+                removed.Add(new Unsubscribed(name, CountSubscriptions(mailbox, kind)));
             }
 
             return removed;
         }
     }
 
-    /// <summary>Returns the channels or the patterns that have a subscriber in this process.</summary>
-    public string[] SubscribedNames(bool arePatterns)
+    /// <summary>Returns whether a client has any subscription.</summary>
+    public bool IsSubscribed(Mailbox mailbox)
     {
         lock (_lock)
         {
-            return [.. ListenersOf(arePatterns).Names];
+            return CountSubscriptions(mailbox, SubscriptionKind.Channel) + _shardChannels.NamesOf(mailbox).Count > 0;
+        }
+    }
+
+    /// <summary>Returns the channels or the patterns that have a subscriber in this process.</summary>
+    public string[] SubscribedNames(SubscriptionKind kind)
+    {
+        lock (_lock)
+        {
+            return [.. ListenersOf(kind).Names];
         }
     }
 
@@ -224,41 +248,50 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         }
     }
 
-    private Listeners<Mailbox> ListenersOf(bool arePatterns) => arePatterns ? _patterns : _channels;
+    private Listeners<Mailbox> ListenersOf(SubscriptionKind kind) =>
+        kind switch
+        {
+            SubscriptionKind.Pattern => _patterns,
+            SubscriptionKind.ShardChannel => _shardChannels,
+            _ => _channels,
+        };
 
     // Called under the lock.
-    private string? Subscribe(Mailbox mailbox, string[] names, bool arePatterns, Action<string, int> confirm)
+    private Failure? Subscribe(Mailbox mailbox, string[] names, SubscriptionKind kind, Action<string, int> confirm)
     {
         foreach (string name in names)
         {
-            if (!ListenersOf(arePatterns).TryAdd(mailbox, name))
+            if (!ListenersOf(kind).TryAdd(mailbox, name))
             {
-                return Errors.TooManySubscriptions;
+                return new Failure(FailureKind.NoRoom, "OOM this process has too many subscriptions");
             }
 
-            confirm(name, CountSubscriptions(mailbox));
+            confirm(name, CountSubscriptions(mailbox, kind));
         }
 
         return null;
     }
 
-    private int CountSubscriptions(Mailbox mailbox) =>
-        _channels.NamesOf(mailbox).Count + _patterns.NamesOf(mailbox).Count;
+    // As in Redis, channels and patterns are counted together, and shard channels alone.
+    private int CountSubscriptions(Mailbox mailbox, SubscriptionKind kind) =>
+        kind == SubscriptionKind.ShardChannel
+            ? _shardChannels.NamesOf(mailbox).Count
+            : _channels.NamesOf(mailbox).Count + _patterns.NamesOf(mailbox).Count;
 
     private ValueTask<MessageReply> ExchangeAsync(MessageRequest request, long? began = null) =>
-        backend.WithinMaxWaitAsync(bus.ExchangeAsync(request), began ?? backend.Time.GetTimestamp(), TimedOut);
+        cluster.WithinMaxWaitAsync(bus.ExchangeAsync(request), began ?? cluster.Time.GetTimestamp(), TimedOut);
 
     private Task<bool> OpenLink()
     {
         var opened = new TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously);
-        Backend.RunInBackground(() => RunLinkAsync(opened));
+        ClusterCalls.RunInBackground(() => RunLinkAsync(opened));
         return opened.Task;
     }
 
     // Opens a link at the primary, and polls for messages until the link is lost or no longer used.
     private async Task RunLinkAsync(TaskCompletionSource<bool> opened)
     {
-        string reason = NoAnswerReason;
+        string reason = ClusterCalls.NoAnswer;
         try
         {
             MessageReply reply = await ExchangeAsync(new MessageRequest(MessageRequestKind.Join));
@@ -266,7 +299,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
             while (reply.Outcome == MessageOutcome.Done)
             {
                 opened.TrySetResult(true);
-                _matchingSince = backend.Time.GetTimestamp();
+                _matchingSince = cluster.Time.GetTimestamp();
                 if (reply.Messages is { } messages)
                 {
                     int[] receivers = Array.ConvertAll(messages, Deliver);
@@ -275,7 +308,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
                     poll = poll with { Number = poll.Number + 1, Receivers = receivers };
                 }
 
-                bool isStopping = backend.Stopping.IsCancellationRequested;
+                bool isStopping = cluster.Stopping.IsCancellationRequested;
                 // Ends the link if the process stops, or if the link is unused. The reason names only the stop, because
                 // TryEndLink logs a reason only if there are subscribers.
                 if (TryEndLink(opened.Task, onlyIfUnused: !isStopping, reason: "this process stops"))
@@ -317,19 +350,20 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
                 return true; // this link has already ended, and the subscribers belong to a newer link
             }
 
-            subscribers = [.. _channels.All.Union(_patterns.All)];
+            subscribers = [.. _channels.All.Union(_shardChannels.All).Union(_patterns.All)];
             foreach (Mailbox subscriber in subscribers)
             {
                 _channels.RemoveAll(subscriber);
+                _shardChannels.RemoveAll(subscriber);
                 _patterns.RemoveAll(subscriber);
             }
 
             _link = null;
         }
 
-        if (subscribers.Length > 0 && !backend.Stopping.IsCancellationRequested)
+        if (subscribers.Length > 0 && !cluster.Stopping.IsCancellationRequested)
         {
-            LogDisconnected(backend.Logger, subscribers.Length, reason);
+            LogDisconnected(cluster.Logger, subscribers.Length, reason);
         }
 
         foreach (Mailbox subscriber in subscribers)
@@ -343,8 +377,8 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     // Called under the lock.
     private bool IsLinkInUse()
     {
-        bool hasSubscribers = _channels.All.Count + _patterns.All.Count > 0;
-        return hasSubscribers || backend.Time.GetElapsedTime(_lastSubscribeAt) < UnusedLinkLifetime;
+        bool hasSubscribers = _channels.All.Count + _shardChannels.All.Count + _patterns.All.Count > 0;
+        return hasSubscribers || cluster.Time.GetElapsedTime(_lastSubscribeAt) < UnusedLinkLifetime;
     }
 
     // If matching takes too long, disconnects the subscribers with the most patterns. Otherwise the polls would fall
@@ -353,7 +387,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     {
         if (
             _patterns.Names.Count <= MaxHarmlessPatterns
-            || backend.Time.GetElapsedTime(_matchingSince) <= MaxMatchingTime
+            || cluster.Time.GetElapsedTime(_matchingSince) <= MaxMatchingTime
         )
         {
             return;
@@ -365,7 +399,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
             subscriber.Close();
         }
 
-        _matchingSince = backend.Time.GetTimestamp();
+        _matchingSince = cluster.Time.GetTimestamp();
     }
 
     // Adds a message to the mailboxes of its subscribers, and returns the number of receivers. A message without a
@@ -377,7 +411,8 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         byte[]? encodedPayload = null; // shared by all pushes of this message
         lock (_lock)
         {
-            IReadOnlyCollection<Mailbox> subscribers = _channels.Of(channel);
+            Listeners<Mailbox> channels = message.IsSharded ? _shardChannels : _channels;
+            IReadOnlyCollection<Mailbox> subscribers = channels.Of(channel);
             if (message.Payload is null)
             {
                 return subscribers.Count;
@@ -385,7 +420,12 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
 
             if (subscribers.Count > 0)
             {
-                SendTo(subscribers, "message", channel);
+                SendTo(subscribers, message.IsSharded ? "smessage" : "message", channel);
+            }
+
+            if (message.IsSharded)
+            {
+                return receivers; // patterns match no shard channels
             }
 
             foreach (string pattern in _patterns.Names.ToArray())
@@ -405,7 +445,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         {
             bool isPayloadCounted = encodedPayload is not null; // only the first push counts the payload's memory
             encodedPayload ??= RespWriter.Encode(writer => writer.Bulk(message.Payload));
-            Push push = backend.Pushes.Create(encodedPayload, isTailCounted: isPayloadCounted, words);
+            Push push = pushes.Create(encodedPayload, isTailCounted: isPayloadCounted, words);
             foreach (Mailbox mailbox in mailboxes)
             {
                 if (mailbox.TryAdd(push))

@@ -1,5 +1,6 @@
 using System.Text;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Sessions;
@@ -7,7 +8,8 @@ using Diststore.Server.Redis.Sessions;
 namespace Diststore.Server.Redis.Pushes;
 
 /// <summary>
-/// The commands of one client that concern pushes: its subscriptions and CLIENT TRACKING. Not thread-safe.
+/// The commands of one client that concern pushes: its subscriptions and CLIENT TRACKING. A command writes its replies,
+/// or returns the failure. Not thread-safe.
 /// </summary>
 /// <param name="backend">The cluster.</param>
 /// <param name="mailbox">The client's mailbox.</param>
@@ -17,36 +19,51 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     // The limit for the channels of PUBSUB NUMSUB, and for the prefixes of CLIENT TRACKING.
     private const int MaxNames = 64;
 
-    private int _subscriptionCount;
-
     public Mailbox Mailbox => mailbox;
 
-    public bool IsSubscribed => _subscriptionCount > 0;
+    public bool IsSubscribed { get; private set; }
 
     /// <summary>Null while CLIENT TRACKING is off.</summary>
     public Tracking? Tracking { get; private set; }
 
-    /// <summary>Returns true if this class executes the command.</summary>
-    public static bool Handles(CommandInfo info, byte[][] arguments)
+    /// <summary>
+    /// Evaluates PUBLISH or SPUBLISH inside a transaction or a script. The message leaves only after the commit, so the
+    /// number of its receivers is not known.
+    /// </summary>
+    public static void Publish(Call call)
     {
-        if (info.Name == "client" && arguments.Length > 1)
+        if (CheckMessage(call.Command.Scope?.AllowedPrefix ?? "", call.Command.Arguments) is { } failure)
         {
-            return Call.Option(arguments[1]) is "TRACKING" or "CACHING" or "GETREDIR";
+            throw new CommandException(failure.Text);
         }
 
-        return info.Kind == CommandKind.Listen;
+        call.Keys.Publish(MessageOf(call.Info, call.Command));
+        call.Reply.Integer(0);
     }
 
-    /// <summary>
-    /// Returns the error if a client may not use a channel or a pattern, or null. If the client's access token is
-    /// limited to a prefix of keys, the client's channels must begin with that prefix too.
-    /// </summary>
-    public static string? CheckChannel(IClient client, byte[] name, bool isPattern)
+    /// <summary>Returns the message of a PUBLISH or an SPUBLISH.</summary>
+    public static Message MessageOf(CommandInfo info, Command command) =>
+        new(Channel: command.Arguments[1], Payload: command.Arguments[2], info.Has(CommandTraits.Sharded));
+
+    /// <summary>Returns the failure if the arguments of a PUBLISH or an SPUBLISH are not allowed, or null.</summary>
+    public static Failure? CheckMessage(string allowedPrefix, byte[][] arguments)
+    {
+        if (arguments[2].Length > Command.MaxBytes)
+        {
+            return "ERR a message may have at most 4 MiB";
+        }
+
+        return CheckChannel(allowedPrefix, arguments[1], isPattern: false);
+    }
+
+    // Returns the failure if a client may not use a channel or a pattern, or null. If the client's access token is
+    // limited to a prefix of keys, the client's channels must begin with that prefix too.
+    private static Failure? CheckChannel(string allowedPrefix, byte[] name, bool isPattern)
     {
         ReadOnlySpan<byte> literalStart = isPattern ? Glob.PrefixOf(name) : name;
-        if (!literalStart.StartsWith(Encoding.UTF8.GetBytes(client.AllowedKeyPrefix)))
+        if (!literalStart.StartsWith(Encoding.UTF8.GetBytes(allowedPrefix)))
         {
-            return $"NOPERM this token is only for channels that begin with '{client.AllowedKeyPrefix}'";
+            return Failure.Denied($"NOPERM this token is only for channels that begin with '{allowedPrefix}'");
         }
 
         if (isPattern)
@@ -62,34 +79,38 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         return null;
     }
 
-    /// <summary>Executes a command. Writes its replies, or returns the error.</summary>
-    public async Task<string?> ExecuteAsync(string name, byte[][] arguments)
+    /// <summary>Executes PUBSUB.</summary>
+    public async Task<Failure?> DescribeSubscriptionsAsync(byte[][] arguments)
     {
-        string subcommand = arguments.Length > 1 ? Call.Option(arguments[1]) : "";
-        // The arguments begin with the name of the command. So the operands of a subcommand begin at index 2.
-        switch (name, subcommand)
+        byte[][] operands = arguments[2..];
+        switch (Call.Option(arguments[1]))
         {
-            case ("subscribe" or "psubscribe", _):
-                string? error = await SubscribeAsync(name, arguments[1..]);
-                ReserveConfirmationsOrClose();
-                return error;
-            case ("unsubscribe" or "punsubscribe", _):
-                Unsubscribe(name, arguments[1..]);
-                ReserveConfirmationsOrClose();
+            case "NUMSUB" when operands.Length <= MaxNames:
+                return await CountSubscribersAsync(operands, isSharded: false);
+            case "SHARDNUMSUB" when operands.Length <= MaxNames:
+                return await CountSubscribersAsync(operands, isSharded: true);
+            case "CHANNELS" when operands.Length <= 1:
+                return await ListChannelsAsync(operands, SubscriptionKind.Channel);
+            case "SHARDCHANNELS" when operands.Length <= 1:
+                return await ListChannelsAsync(operands, SubscriptionKind.ShardChannel);
+            case "NUMPAT" when operands.Length == 0:
+                replies.Integer(backend.Messages.SubscribedNames(SubscriptionKind.Pattern).Length);
                 return null;
-            case ("pubsub", "NUMSUB") when arguments.Length <= 2 + MaxNames:
-                return await CountSubscribersAsync(arguments[2..]);
-            case ("pubsub", "CHANNELS") when arguments.Length <= 3:
-                byte[] pattern = arguments.Length == 3 ? arguments[2] : "*"u8.ToArray();
-                return await ListChannelsAsync(pattern);
-            case ("pubsub", "NUMPAT") when arguments.Length == 2:
-                replies.Integer(backend.Messages.SubscribedNames(arePatterns: true).Length);
-                return null;
-            case ("client", "TRACKING") when arguments.Length > 2:
+            default:
+                return Errors.UnknownSubcommand(arguments);
+        }
+    }
+
+    /// <summary>Executes the subcommands of CLIENT that concern tracking.</summary>
+    public async Task<Failure?> TrackAsync(byte[][] arguments)
+    {
+        switch (Call.Option(arguments[1]))
+        {
+            case "TRACKING" when arguments.Length > 2:
                 return await SetTrackingAsync(arguments);
-            case ("client", "CACHING") when arguments.Length == 3:
+            case "CACHING" when arguments.Length == 3:
                 return AcceptCaching();
-            case ("client", "GETREDIR") when arguments.Length == 2:
+            case "GETREDIR" when arguments.Length == 2:
                 replies.Integer(Tracking?.RedirectSessionId ?? -1); // as in Redis, -1 means that tracking is off
                 return null;
             default:
@@ -100,36 +121,41 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     /// <summary>Ends all subscriptions and the tracking.</summary>
     public void Reset()
     {
-        backend.Messages.Unsubscribe(mailbox, names: [], arePatterns: false);
-        backend.Messages.Unsubscribe(mailbox, names: [], arePatterns: true);
-        _subscriptionCount = 0;
+        foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
+        {
+            backend.Messages.Unsubscribe(mailbox, names: [], kind);
+        }
+
+        IsSubscribed = false;
         StopTracking();
     }
 
-    private Task<string?> SubscribeAsync(string command, byte[][] channels)
+    /// <summary>Executes SUBSCRIBE or a relative. The confirmations repeat the name of the command.</summary>
+    public async Task<Failure?> SubscribeAsync(string command, SubscriptionKind kind, byte[][] channels)
     {
-        bool arePatterns = command == "psubscribe";
-        if (CheckChannels(channels, arePatterns) is { } error)
+        if (CheckChannels(channels, arePatterns: kind == SubscriptionKind.Pattern) is { } refusal)
         {
-            return Task.FromResult<string?>(error);
+            return refusal;
         }
 
         if (!mailbox.Client.TryBecomeSubscriber())
         {
-            return Task.FromResult<string?>(Errors.MaxClients);
+            return Failure.MaxClients;
         }
 
         string[] names = [.. channels.Select(Encoding.Latin1.GetString)];
-        return backend.Messages.SubscribeAsync(mailbox, names, arePatterns, ConfirmOne);
+        Failure? failure = await backend.Messages.SubscribeAsync(mailbox, names, kind, ConfirmOne);
+        OnSubscriptionsChanged();
+        return failure;
 
         void ConfirmOne(string name, int count) => WriteConfirmation(command, name, count);
     }
 
-    private void Unsubscribe(string command, byte[][] channels)
+    /// <summary>Executes UNSUBSCRIBE or a relative.</summary>
+    public Task<Failure?> UnsubscribeAsync(string command, SubscriptionKind kind, byte[][] channels)
     {
-        bool arePatterns = command == "punsubscribe";
         string[] names = [.. channels.Select(Encoding.Latin1.GetString)];
-        List<Unsubscribed> removed = backend.Messages.Unsubscribe(mailbox, names, arePatterns);
+        List<Unsubscribed> removed = backend.Messages.Unsubscribe(mailbox, names, kind);
 
         // The waiting messages go first. After the last confirmation, a RESP2 client would mistake them for replies.
         mailbox.MoveTo(replies, maxBytes: int.MaxValue);
@@ -137,9 +163,12 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         {
             WriteConfirmation(command, subscription.Name, subscription.Remaining);
         }
+
+        OnSubscriptionsChanged();
+        return Task.FromResult<Failure?>(null);
     }
 
-    private string? CheckChannels(byte[][] names, bool arePatterns)
+    private Failure? CheckChannels(byte[][] names, bool arePatterns)
     {
         if (names.Length > Command.MaxKeys)
         {
@@ -148,7 +177,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
 
         foreach (byte[] name in names)
         {
-            if (CheckChannel(mailbox.Client, name, arePatterns) is { } error)
+            if (CheckChannel(mailbox.Client.AllowedKeyPrefix, name, arePatterns) is { } error)
             {
                 return error;
             }
@@ -157,11 +186,9 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         return null;
     }
 
-    // Confirms that one subscription has begun or ended, and stores the client's new number of subscriptions.
+    // Confirms that one subscription has begun or ended.
     private void WriteConfirmation(string command, string? channelOrPattern, int subscriptionCount)
     {
-        _subscriptionCount = subscriptionCount;
-
         // Writes only the header of a push: its type marker and the number of elements. The three elements follow.
         replies.Push(head: "3\r\n"u8, tail: []);
         replies.Bulk(command);
@@ -169,27 +196,29 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         replies.Integer(subscriptionCount);
     }
 
-    // Confirmations count against the memory limit, like other pushes. Otherwise each client that does not read could
-    // keep megabytes beyond the limit.
-    private void ReserveConfirmationsOrClose()
+    private void OnSubscriptionsChanged()
     {
+        IsSubscribed = backend.Messages.IsSubscribed(mailbox);
+
+        // Confirmations count against the memory limit, like other pushes. Otherwise each client that does not read
+        // could keep megabytes beyond the limit.
         if (!mailbox.Client.TryHoldReplies(replies.Length))
         {
             mailbox.Close();
         }
     }
 
-    private async Task<string?> CountSubscribersAsync(byte[][] channels)
+    private async Task<Failure?> CountSubscribersAsync(byte[][] channels, bool isSharded)
     {
         if (CheckChannels(channels, arePatterns: false) is { } error)
         {
             return error;
         }
 
-        PublishOutcome outcome = await backend.Messages.CountSubscribersAsync(channels);
+        PublishOutcome outcome = await backend.Messages.CountSubscribersAsync(channels, isSharded);
         if (outcome.Receivers is null)
         {
-            return outcome.Error;
+            return outcome.Failure;
         }
 
         replies.Array(2 * channels.Length); // each channel is followed by its number of subscribers
@@ -202,8 +231,9 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         return null;
     }
 
-    private async Task<string?> ListChannelsAsync(byte[] pattern)
+    private async Task<Failure?> ListChannelsAsync(byte[][] operands, SubscriptionKind kind)
     {
+        byte[] pattern = operands.Length > 0 ? operands[0] : "*"u8.ToArray();
         if (Glob.Check(pattern) is { } error)
         {
             return error;
@@ -211,14 +241,12 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
 
         var matching = new List<byte[]>();
         // Matching can be slow, so other connections run between the chunks.
-        foreach (
-            string[] chunk in backend.Messages.SubscribedNames(arePatterns: false).Chunk(Pipeline.MaxCommandsAtOnce)
-        )
+        foreach (string[] chunk in backend.Messages.SubscribedNames(kind).Chunk(Pipeline.MaxCommandsAtOnce))
         {
             await mailbox.Client.YieldAsync();
             foreach (byte[] channel in chunk.Select(Encoding.Latin1.GetBytes))
             {
-                bool isAllowed = CheckChannel(mailbox.Client, channel, isPattern: false) is null;
+                bool isAllowed = CheckChannel(mailbox.Client.AllowedKeyPrefix, channel, isPattern: false) is null;
                 if (isAllowed && Glob.Matches(pattern, channel))
                 {
                     matching.Add(channel);
@@ -229,7 +257,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         int channelBytes = matching.Sum(static channel => channel.Length + Command.ArgumentOverheadBytes);
         if (!mailbox.Client.TryHoldReplies(replies.Length + channelBytes))
         {
-            return Errors.NoMemory;
+            return Failure.NoMemory;
         }
 
         replies.Array(matching.Count);
@@ -251,7 +279,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     }
 
     // CLIENT TRACKING ON|OFF [options]
-    private async Task<string?> SetTrackingAsync(byte[][] arguments)
+    private async Task<Failure?> SetTrackingAsync(byte[][] arguments)
     {
         TrackingOptions? options = ParseTrackingOptions(arguments);
         string mode = Call.Option(arguments[2]);
@@ -267,7 +295,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
             return null;
         }
 
-        string? error = CheckTrackingOptions(options);
+        Failure? error = CheckTrackingOptions(options);
         if (error is not null)
         {
             return error;
@@ -275,7 +303,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
 
         if (!mailbox.Client.TryBecomeSubscriber())
         {
-            return Errors.MaxClients;
+            return Failure.MaxClients;
         }
 
         // BCAST without a prefix tracks all keys.

@@ -2,63 +2,61 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
-using Diststore.Server.Redis.Scripts;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// Executes one FLUSHDB, FLUSHALL or SCRIPT FLUSH. It lists the keys of a snapshot, page by page, and deletes them
+/// Executes one FLUSHDB or FLUSHALL. It lists the keys of a snapshot, page by page, and deletes them
 /// whatever their versions are. The flush is complete when the client gets the reply: nothing goes on in the
 /// background. Not thread-safe.
 /// </summary>
 /// <param name="backend">The cluster.</param>
 /// <param name="client">The connection.</param>
 /// <param name="database">The client's database.</param>
-/// <param name="unsettled">
-/// The idempotency token of an earlier run of this client whose outcome is unknown. That run may still take effect.
-/// </param>
-internal sealed partial class Flush(Backend backend, IClient client, int database, IdempotencyToken? unsettled)
+/// <param name="runs">Sends the client's runs.</param>
+/// <param name="reply">Receives the reply.</param>
+internal sealed partial class Flush(Backend backend, IClient client, int database, ClientRuns runs, RespWriter reply)
 {
     // Once a flush may have deleted keys, it retries after an error, so that it survives a failover. The flush gives up
     // after this time without progress.
     private static readonly TimeSpan MaxStall = TimeSpan.FromMinutes(1);
 
-    private readonly long _began = backend.Time.GetTimestamp();
+    private readonly long _began = backend.Cluster.Time.GetTimestamp();
     private bool _mayHaveDeleted;
 
-    /// <summary>
-    /// The idempotency token of a run that may still take effect; null if there is none, as after a successful flush.
-    /// </summary>
-    public IdempotencyToken? Unsettled { get; private set; } = unsettled;
+    private ClusterCalls Cluster => backend.Cluster;
 
     private bool IsAbandoned =>
         client.Disconnected.IsCancellationRequested
-        && backend.Time.GetElapsedTime(_began) >= Backend.MaxWaitWithoutClient;
+        && Cluster.Time.GetElapsedTime(_began) >= ClusterCalls.MaxWaitWithoutClient;
 
-    /// <summary>Returns whether a command is a flush.</summary>
-    public static bool IsFlushCommand(string name, byte[][] arguments)
+    /// <summary>Executes FLUSHALL. Writes its reply, or returns the failure.</summary>
+    public Task<Failure?> FlushAllAsync(byte[][] arguments) =>
+        ExecuteAsync(arguments, prefix: "", includes: static _ => true);
+
+    /// <summary>Executes FLUSHDB. Writes its reply, or returns the failure.</summary>
+    public Task<Failure?> FlushDatabaseAsync(byte[][] arguments)
     {
-        bool isScriptFlush = name == "script" && Call.Option(arguments[1]) == "FLUSH";
-        return isScriptFlush || name is "flushdb" or "flushall";
+        // Database 0 has no prefix, so its listing has the keys of all databases.
+        return ExecuteAsync(arguments, Databases.PrefixOf(database), key => database > 0 || IsInDatabase0(key));
     }
 
-    /// <summary>Executes the command. Writes its reply, or returns the error.</summary>
-    public async Task<string?> ExecuteAsync(string name, byte[][] arguments, RespWriter reply)
+    private async Task<Failure?> ExecuteAsync(byte[][] arguments, string prefix, Func<string, bool> includes)
     {
-        if (FindRefusal(name, arguments) is { } refusal)
+        if (FindRefusal(arguments, deletesDatabase0: prefix == "") is { } refusal)
         {
             return refusal;
         }
 
         if (!backend.FlushSlots.Wait(TimeSpan.Zero))
         {
-            return Errors.NothingDone("too many flushes are in progress");
+            return Failure.NothingDone("too many flushes are in progress");
         }
 
         try
         {
-            string? error = await DeleteKeysOfCommandAsync(name);
+            Failure? error = await DeleteByPrefixAsync(prefix, includes);
             if (error is null)
             {
                 reply.Ok();
@@ -70,8 +68,8 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
                 return error;
             }
 
-            LogEndedEarly(backend.Logger, Errors.ReasonOf(error));
-            return Errors.UnknownOutcome("the flush has ended early, so some keys may be left; repeat it");
+            LogEndedEarly(Cluster.Logger, error.Reason);
+            return Failure.Unknown("the flush has ended early, so some keys may be left; repeat it");
         }
         finally
         {
@@ -79,20 +77,14 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         }
     }
 
-    private string? FindRefusal(string name, byte[][] arguments)
+    private Failure? FindRefusal(byte[][] arguments, bool deletesDatabase0)
     {
-        if (name == "script" && client.AllowedKeyPrefix != "")
-        {
-            return "NOPERM all clients share the scripts, so SCRIPT FLUSH needs a token without a prefix";
-        }
-
         // Database 0 also holds the keys of HTTP clients, such as configuration and leases. Some caching libraries send
         // FLUSHDB to clear their cache, and would delete the keys of HTTP clients too. So a flush of database 0 needs
         // an admin's access token and Redis:AllowFlush.
-        bool deletesDatabase0 = name == "flushall" || (name == "flushdb" && database == 0);
         if (deletesDatabase0 && client.Rights < Rights.Admin)
         {
-            return "NOPERM FLUSHALL, and FLUSHDB in database 0, need the token of an admin";
+            return Failure.Denied("NOPERM FLUSHALL, and FLUSHDB in database 0, need the token of an admin");
         }
 
         if (deletesDatabase0 && !backend.AllowsFlush)
@@ -101,7 +93,7 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
                 + "so they need Redis:AllowFlush=true; or use another database";
         }
 
-        byte[][] options = name == "script" ? arguments[2..] : arguments[1..];
+        byte[][] options = arguments[1..];
         if (options.Length == 0)
         {
             return null;
@@ -112,48 +104,21 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         return isValid ? null : Errors.Syntax;
     }
 
-    private async Task<string?> DeleteKeysOfCommandAsync(string name)
-    {
-        // An earlier run with an unknown outcome could still create a key that the listing misses. An empty run
-        // prevents that: before it sends a run that may write, RunSender makes sure that the earlier run cannot
-        // take effect later.
-        if (Unsettled is not null)
-        {
-            string? error = await RunAsync(InternalCommands.Literal([]));
-            if (error is not null)
-            {
-                return error;
-            }
-        }
-
-        if (name == "script")
-        {
-            return await DeleteByPrefixAsync(ScriptStore.Prefix, includes: static _ => true);
-        }
-
-        if (name == "flushall")
-        {
-            return await DeleteByPrefixAsync(prefix: "", includes: static key => !IsScript(key));
-        }
-
-        if (database == 0)
-        {
-            return await DeleteByPrefixAsync(prefix: "", includes: IsInDatabase0);
-        }
-
-        return await DeleteByPrefixAsync(Databases.PrefixOf(database), includes: static _ => true);
-    }
-
-    private static bool IsScript(string storedKey) =>
-        storedKey.StartsWith(ScriptStore.Prefix, StringComparison.Ordinal);
-
     private static bool IsInDatabase0(string storedKey) => Databases.FromStored(database: 0, storedKey) is not null;
 
     // Deletes each key that begins with the prefix, passes the filter "includes", and is allowed by the client's access
     // token. Returns the error, or null. The keys come from a snapshot. Otherwise the flush would never end if clients
     // add keys faster than the flush deletes them.
-    private async Task<string?> DeleteByPrefixAsync(string prefix, Func<string, bool> includes)
+    private async Task<Failure?> DeleteByPrefixAsync(string prefix, Func<string, bool> includes)
     {
+        // An earlier run with an unknown outcome could still create a key that the listing misses. An empty run
+        // prevents that: before it sends a run that may write, RunSender makes sure that the earlier run cannot
+        // take effect later.
+        if (runs.HasUnsettledRun && await RunAsync(InternalCommands.Literal([])) is { } unsettledFailure)
+        {
+            return unsettledFailure;
+        }
+
         if (KeyScans.IntersectPrefixes(prefix, client.AllowedKeyPrefix) is not { } allowedPrefix)
         {
             return null; // the client may use no key with this prefix, so there is nothing to delete
@@ -164,20 +129,20 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
             After: null,
             ListQuery.MaxLimit,
             IsStrong: true,
-            Snapshot: backend.NewSnapshotId()
+            Snapshot: RandomIds.Create(backend.Random)
         );
-        long lastProgressAt = backend.Time.GetTimestamp();
-        while (!IsAbandoned && !backend.Stopping.IsCancellationRequested)
+        long lastProgressAt = Cluster.Time.GetTimestamp();
+        while (!IsAbandoned && !Cluster.Stopping.IsCancellationRequested)
         {
-            ListResult page = await backend.ListAsync(query, backend.Time.GetTimestamp());
-            string? error;
+            ListResult page = await Cluster.ListAsync(query, Cluster.Time.GetTimestamp());
+            Failure? error;
             if (page.IsAvailable)
             {
                 error = await DeletePageAsync(page, includes);
             }
             else
             {
-                error = Errors.NothingDone(page.Detail);
+                error = Failure.NothingDone(page.Detail);
             }
 
             if (error is null && page.Next is null)
@@ -188,12 +153,12 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
             if (error is null)
             {
                 query = query with { After = page.Next };
-                lastProgressAt = backend.Time.GetTimestamp();
+                lastProgressAt = Cluster.Time.GetTimestamp();
                 await client.YieldAsync();
             }
-            else if (_mayHaveDeleted && backend.Time.GetElapsedTime(lastProgressAt) < MaxStall)
+            else if (_mayHaveDeleted && Cluster.Time.GetElapsedTime(lastProgressAt) < MaxStall)
             {
-                await Task.Delay(Backend.RetryPause, backend.Time);
+                await Task.Delay(ClusterCalls.RetryPause, Cluster.Time);
             }
             else
             {
@@ -201,22 +166,22 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
             }
         }
 
-        return Errors.NothingDone(IsAbandoned ? "the client has gone" : "this process stops");
+        return Failure.NothingDone(IsAbandoned ? "the client has gone" : "this process stops");
     }
 
-    private async Task<string?> DeletePageAsync(ListResult page, Func<string, bool> includes)
+    private async Task<Failure?> DeletePageAsync(ListResult page, Func<string, bool> includes)
     {
         string[] keys = [.. page.Keys.Select(static key => key.Key).Where(includes)];
 
         // After an unknown outcome, even an empty page needs a run. Otherwise the earlier delete could still be on its
         // way, and take effect after the flush has replied.
-        if (keys.Length == 0 && Unsettled is null)
+        if (keys.Length == 0 && !runs.HasUnsettledRun)
         {
             return null;
         }
 
-        string? error = await RunAsync(InternalCommands.Delete(keys));
-        if (error is null || error.StartsWith("UNKNOWN", StringComparison.Ordinal))
+        Failure? error = await RunAsync(InternalCommands.Delete(keys));
+        if (error is null or { Kind: FailureKind.Unknown })
         {
             _mayHaveDeleted = true;
         }
@@ -225,16 +190,15 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
     }
 
     // Sends one command to the primary as a run. Returns the error of the run or of the command, or null.
-    private async Task<string?> RunAsync(Command command)
+    private async Task<Failure?> RunAsync(Command command)
     {
-        RunOutcome outcome = await backend.Runs.SendAsync(
-            [command],
-            mayWrite: true,
-            Unsettled,
-            clientGone: client.Disconnected
-        );
-        Unsettled = outcome.Unsettled;
-        return outcome.Error ?? Errors.TextOf(outcome.Result!.Replies[0]);
+        RunOutcome outcome = await runs.SendAsync([command], mayWrite: true);
+        if (outcome.Result is null)
+        {
+            return outcome.Failure;
+        }
+
+        return Errors.TextOf(outcome.Result.Replies[0]);
     }
 
     [LoggerMessage(

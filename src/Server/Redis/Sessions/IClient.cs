@@ -1,4 +1,5 @@
 using Diststore.Server.Redis.Commands;
+using Diststore.Server.Redis.Protocol;
 
 namespace Diststore.Server.Redis.Sessions;
 
@@ -65,13 +66,11 @@ internal interface IClient
     /// <summary>Reports a finished command to the metrics, the stats and the audit log.</summary>
     /// <param name="info">The command.</param>
     /// <param name="keys">The stored keys that the command names.</param>
-    /// <param name="reply">
-    /// The command's reply. Only an error matters, so any other reply may be passed as empty.
-    /// </param>
+    /// <param name="failure">The failure; null if the command has succeeded.</param>
     /// <param name="isForwarded">True if another process was called for a read.</param>
-    void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded = false);
+    void OnCommand(CommandInfo info, string[] keys, Failure? failure, bool isForwarded = false);
 
-    /// <summary>Logs that the connection is closed because a command with <see cref="Step.IsSetup"/> failed.</summary>
+    /// <summary>Logs that the connection is closed because a setup command has failed.</summary>
     void OnSetupFailed(string error);
 
     /// <summary>

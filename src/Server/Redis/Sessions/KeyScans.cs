@@ -11,21 +11,13 @@ namespace Diststore.Server.Redis.Sessions;
 /// <summary>
 /// Executes one SCAN, KEYS or DBSIZE. The pages of keys come from the primary, even on <c>Redis:CopiesPort</c>. If the
 /// client's access token is limited to a prefix, the client sees only the keys with that prefix. A stored key consists
-/// of the prefix of a database and the client's key, either plain or encoded; see <see cref="Databases"/>.
+/// of the prefix of a database and the client's key, either plain or encoded; see <see cref="Databases"/>. Each command
+/// writes its reply, or returns the failure.
 /// </summary>
-internal sealed class KeyScans(Backend backend, IClient client, int database, RespWriter reply)
+internal sealed class KeyScans(ClusterCalls cluster, IClient client, int database, RespWriter reply)
 {
-    private readonly long _began = backend.Time.GetTimestamp();
+    private readonly long _began = cluster.Time.GetTimestamp();
     private readonly string _allowedPrefix = client.AllowedKeyPrefix;
-
-    /// <summary>Executes the command. Writes its reply, or returns the error.</summary>
-    public Task<string?> ExecuteAsync(string name, byte[][] arguments) =>
-        name switch
-        {
-            "scan" => ScanAsync(arguments),
-            "keys" => KeysAsync(arguments[1]),
-            _ => CountAsync(), // DBSIZE
-        };
 
     /// <summary>
     /// Returns the longer of two prefixes if it begins with the shorter one. A key then has both prefixes exactly if it
@@ -43,11 +35,16 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
 
     // Pages are in the order of the keys, so the scan ends even if the client writes each key that it gets. The primary
     // keeps the cursors, so a client can continue a scan at any node.
-    private async Task<string?> ScanAsync(byte[][] arguments)
+    public async Task<Failure?> ScanAsync(byte[][] arguments)
     {
-        if (ScanOptions.Read(arguments, cursorAt: 1, out ScanOptions options) is { } error)
+        ScanOptions options;
+        try
         {
-            return error;
+            options = ScanOptions.Read(arguments, cursorAt: 1);
+        }
+        catch (CommandException error)
+        {
+            return error.Message;
         }
 
         var keys = new List<byte[]>();
@@ -55,13 +52,13 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         if (NarrowToAllowedKeys(Databases.PrefixOf(database)) is { } prefix)
         {
             var query = new ListQuery(prefix, After: null, ListQuery.MaxLimit, IsStrong: true, Cursor: options.Cursor);
-            ListResult page = await backend.ListAsync(query, _began);
+            ListResult page = await cluster.ListAsync(query, _began);
             if (!page.IsAvailable)
             {
-                return Errors.NothingDone(page.Detail);
+                return Failure.NothingDone(page.Detail);
             }
 
-            ListedKey[] ofType = Array.FindAll(page.Keys, key => options.Type is null || HasType(key, options.Type));
+            ListedKey[] ofType = Array.FindAll(page.Keys, key => HasType(key.ContentType, options.Type));
             await AddMatchingKeysAsync(ofType, options.Pattern, keys);
             nextCursor = page.NextCursor ?? 0;
         }
@@ -69,10 +66,11 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return WriteKeys(keys, nextCursor.ToString(CultureInfo.InvariantCulture));
     }
 
-    private static bool HasType(ListedKey key, string type)
+    /// <summary>Returns whether a key passes the option TYPE, which is null if it is absent.</summary>
+    public static bool HasType(string? contentType, string? type)
     {
-        ValueKind kind = CollectionValues.KindOf(key.ContentType);
-        return type.Equals(CollectionValues.NameOf(kind), StringComparison.OrdinalIgnoreCase);
+        ValueKind kind = CollectionValues.KindOf(contentType);
+        return type is null || type.Equals(CollectionValues.NameOf(kind), StringComparison.OrdinalIgnoreCase);
     }
 
     // Returns the text that all matches of a pattern begin with. The text ends before the first byte that is zero or
@@ -84,7 +82,7 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return Encoding.ASCII.GetString(end < 0 ? prefix : prefix[..end]);
     }
 
-    private async Task<string?> KeysAsync(byte[] pattern)
+    public async Task<Failure?> KeysAsync(byte[] pattern)
     {
         if (Glob.Check(pattern) is { } patternError)
         {
@@ -93,9 +91,9 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
 
         var keys = new List<byte[]>();
         long bytes = 0;
-        foreach (string prefix in StoredPrefixesOf(AsciiPrefixOf(pattern)))
+        foreach (string prefix in StoredPrefixesOf(database, _allowedPrefix, pattern))
         {
-            string? error = await ReadPagesAsync(prefix, ListFields.Keys, OnPageAsync);
+            Failure? error = await ReadPagesAsync(prefix, ListFields.Keys, OnPageAsync);
             if (error is not null)
             {
                 return error;
@@ -104,14 +102,14 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
 
         return WriteKeys(keys, cursor: null);
 
-        async ValueTask<string?> OnPageAsync(ListResult page)
+        async ValueTask<Failure?> OnPageAsync(ListResult page)
         {
             bytes += await AddMatchingKeysAsync(page.Keys, pattern, keys);
             return bytes > Command.MaxBytes ? "ERR the matching keys come to more than 4 MiB; use SCAN" : null;
         }
     }
 
-    private async Task<string?> CountAsync()
+    public async Task<Failure?> CountAsync()
     {
         List<(string Prefix, int Sign)> ranges = [(Databases.PrefixOf(database), +1)];
         if (database == 0)
@@ -131,10 +129,10 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
                 continue;
             }
 
-            string? error = await ReadPagesAsync(allowedPrefix, ListFields.Count, page =>
+            Failure? error = await ReadPagesAsync(allowedPrefix, ListFields.Count, page =>
             {
                 count += sign * page.Count;
-                return ValueTask.FromResult<string?>(null);
+                return ValueTask.FromResult<Failure?>(null);
             });
             if (error is not null)
             {
@@ -148,26 +146,30 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
     }
 
     // Passes each page to onPage, until the listing fails or onPage returns an error. Returns that error, or null.
-    private async Task<string?> ReadPagesAsync(
+    private async Task<Failure?> ReadPagesAsync(
         string prefix,
         ListFields fields,
-        Func<ListResult, ValueTask<string?>> onPage
+        Func<ListResult, ValueTask<Failure?>> onPage
     )
     {
         string? after = null;
         do
         {
             var query = new ListQuery(prefix, after, ListQuery.MaxLimit, IsStrong: true, fields);
-            ListResult page = await backend.ListAsync(query, _began);
+            ListResult page = await cluster.ListAsync(query, _began);
             if (!page.IsAvailable)
             {
-                bool hasTooManyPages = after is not null && backend.Time.GetElapsedTime(_began) >= Backend.MaxWait;
-                return hasTooManyPages
-                    ? $"ERR there are too many keys to read them within {Backend.MaxWait.TotalSeconds} s; use SCAN"
-                    : Errors.NothingDone(page.Detail);
+                bool hasTooManyPages = after is not null && cluster.Time.GetElapsedTime(_began) >= ClusterCalls.MaxWait;
+                if (hasTooManyPages)
+                {
+                    double seconds = ClusterCalls.MaxWait.TotalSeconds;
+                    return $"ERR there are too many keys to read them within {seconds} s; use SCAN";
+                }
+
+                return Failure.NothingDone(page.Detail);
             }
 
-            string? error = await onPage(page);
+            Failure? error = await onPage(page);
             if (error is not null)
             {
                 return error;
@@ -199,12 +201,12 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
     }
 
     // Writes the reply to SCAN, or the reply to KEYS if the cursor is null. Returns the error, or null.
-    private string? WriteKeys(List<byte[]> keys, string? cursor)
+    private Failure? WriteKeys(List<byte[]> keys, string? cursor)
     {
         int keyBytes = keys.Sum(static key => key.Length + Command.ArgumentOverheadBytes);
         if (!client.TryHoldReplies(reply.Length + keyBytes))
         {
-            return Errors.NoMemory;
+            return Failure.NoMemory;
         }
 
         if (cursor is not null)
@@ -218,11 +220,13 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return null;
     }
 
-    // Returns the stored prefixes that together cover all keys of the client that begin with clientPrefix. A key is
-    // stored either plain or encoded, and each form has its own prefix. The returned prefixes do not overlap, so no key
-    // is listed twice.
-    private IEnumerable<string> StoredPrefixesOf(string clientPrefix)
+    /// <summary>
+    /// Returns the stored prefixes that together cover all allowed keys that can match a pattern. A key is stored
+    /// plain or encoded, and each form has its own prefix. The prefixes do not overlap, so no key is listed twice.
+    /// </summary>
+    public static IEnumerable<string> StoredPrefixesOf(int database, string allowedPrefix, byte[] pattern)
     {
+        string clientPrefix = AsciiPrefixOf(pattern);
         string plain = Databases.PrefixOf(database) + clientPrefix;
         string encoded = Databases.BinaryPrefixOf(database);
         string[] prefixes = [plain, encoded];
@@ -235,7 +239,7 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
             prefixes = [plain]; // this prefix covers the encoded keys too
         }
 
-        return prefixes.Select(NarrowToAllowedKeys).OfType<string>();
+        return prefixes.Select(prefix => IntersectPrefixes(prefix, allowedPrefix)).OfType<string>();
     }
 
     private string? NarrowToAllowedKeys(string prefix) => IntersectPrefixes(prefix, _allowedPrefix);

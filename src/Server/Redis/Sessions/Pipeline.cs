@@ -1,51 +1,18 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Server.Formats;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
+using Diststore.Server.Redis.Pushes;
 
 namespace Diststore.Server.Redis.Sessions;
 
-/// <summary>A command of a client that waits in the <see cref="Pipeline"/>.</summary>
-/// <param name="Info">The command's row in <see cref="CommandTable"/>; null for an unknown command.</param>
-/// <param name="Command">The command to evaluate; null if the step has a known reply or <see cref="Work"/>.</param>
-/// <param name="Reply">
-/// The "known" reply: a reply that needs no call to the cluster, as for PING or a syntax error. Otherwise null.
-/// </param>
-/// <param name="SizeBytes">The approximate memory of the step.</param>
-/// <param name="Kind">Decides where the command runs.</param>
-/// <param name="IsStrong">True if a read needs the newest values.</param>
-internal readonly record struct Step(
-    CommandInfo? Info,
-    Command? Command,
-    byte[]? Reply,
-    int SizeBytes,
-    CommandKind Kind = CommandKind.Session,
-    bool IsStrong = false
-)
-{
-    /// <summary>
-    /// Executes a command that is not part of a run, such as SCAN or SUBSCRIBE. The function writes the reply, or
-    /// returns the error.
-    /// </summary>
-    public Func<Task<string?>>? Work { get; init; }
-
-    /// <summary>The stored keys or prefixes that <see cref="Work"/> changes, for the audit log.</summary>
-    public string[] AuditedKeys { get; init; } = [];
-
-    /// <summary>
-    /// True for commands such as SUBSCRIBE, which client libraries send when they connect and never retry. Such a
-    /// command runs even if an earlier command has failed. A temporary error closes the connection, so that the client
-    /// reconnects.
-    /// </summary>
-    public bool IsSetup { get; init; }
-}
-
 /// <summary>
 /// Executes the commands of one client in their order. Reads are evaluated here, on entries from the backend. A write
-/// goes to the primary in one run with all commands behind it, up to a script or a PUBLISH. Each run waits until the
+/// goes to the primary in one run with all commands behind it, up to a PUBLISH. Each run waits until the
 /// previous run is answered; otherwise it could overtake that run. Not thread-safe.
 /// </summary>
-internal sealed class Pipeline(Backend backend, IClient client, RespWriter replies)
+internal sealed class Pipeline(Backend backend, IClient client, ClientRuns runs, RespWriter replies)
 {
     /// <summary>The limit for the commands of one run, and for unsent replies, in bytes.</summary>
     public const int MaxBytes = 1 << 20;
@@ -54,17 +21,17 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     public const int MaxCommandsAtOnce = 100;
 
     // A reply up to this size needs no reservation: it uses the memory that was reserved for its command. Refusing such
-    // a reply would save nothing, because the error Errors.NoMemory is about as long.
+    // a reply would save nothing, because the error is about as long.
     private const int ShortReplyBytes = 128;
 
     // The memory that is reserved for the next reply before a further command begins.
     private const int NextReplyBytes = 1024;
 
-    private readonly Queue<Step> _steps = new();
+    // A script can return any error text, so the audit log and the statistics get a plain ERR. Otherwise a script could
+    // return NOPERM and so make its writes look refused, or put a stored value into the audit log.
+    private static readonly Failure ScriptFailure = "ERR";
 
-    // The idempotency token of an earlier run whose outcome is unknown. Before the next write, RunSender
-    // "settles" that run: it makes sure that the run cannot take effect later.
-    private IdempotencyToken? _unsettled;
+    private readonly Queue<Step> _steps = new();
 
     /// <summary>
     /// True if a call to the cluster has failed. All waiting commands then fail at once. Otherwise their timeouts would
@@ -79,16 +46,13 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     public int SizeBytes { get; private set; }
 
     /// <summary>True if the reply of the first command is known.</summary>
-    public bool IsFirstReplyKnown => _steps.TryPeek(out Step first) && first.Reply is not null;
+    public bool IsFirstReplyKnown => _steps.TryPeek(out Step first) && first.Route is KnownRoute;
 
-    /// <summary>Called with the versions of the keys of WATCH; with null if WATCH has failed.</summary>
-    public required Action<IEnumerable<KeyVersion>?> OnWatched { get; init; }
+    /// <summary>Called with each command of a run, before its reply is written.</summary>
+    public required Action<Command> OnRunCommandAnswered { get; init; }
 
-    /// <summary>Called with each command of a run and its reply, before the reply is written.</summary>
-    public required Action<Step, byte[]> OnRunCommandAnswered { get; init; }
-
-    /// <summary>Called with the error of a command that has <see cref="Step.IsSetup"/>.</summary>
-    public required Action<string> OnSetupFailed { get; init; }
+    /// <summary>Called with the failure of a setup command.</summary>
+    public required Action<Failure> OnSetupFailed { get; init; }
 
     /// <summary>
     /// Returns true if another command may run before the replies are sent. Reserves memory for the unsent replies and
@@ -101,18 +65,6 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     {
         _steps.Enqueue(step);
         SizeBytes += step.SizeBytes;
-    }
-
-    /// <summary>
-    /// Executes FLUSHDB, FLUSHALL or SCRIPT FLUSH. Like each write, the flush first settles an earlier run whose
-    /// outcome is unknown. Writes the reply, or returns the error.
-    /// </summary>
-    public async Task<string?> FlushAsync(int database, string name, byte[][] arguments)
-    {
-        var flush = new Flush(backend, client, database, _unsettled);
-        string? error = await flush.ExecuteAsync(name, arguments, replies);
-        _unsettled = flush.Unsettled;
-        return error;
     }
 
     /// <summary>Drops the waiting commands. No command may be running.</summary>
@@ -138,67 +90,53 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     public ValueTask ExecuteAsync()
     {
         Step first = _steps.Peek();
-        if (first.Work is not null)
+        switch (first.Route)
         {
-            return new ValueTask(ExecuteWorkAsync(first));
+            case KnownRoute known:
+                Finish(known.Reply);
+                return default;
+            case WorkRoute work:
+                return new ValueTask(ExecuteWorkAsync(first, work));
+            case not null when HasFailed:
+                FailCommands(CollectSteps(maxCommands: int.MaxValue).Count, Failure.EarlierFailed);
+                return default;
+            // A lone GET of a copy can use the who-has query. Strong reads share their calls to the primary instead.
+            case ReadRoute when first.Route == ReadRoute.Copies && ReferenceEquals(first.Info, CommandTable.Get):
+                return ExecuteGetAsync(first.Command.Keys[0]);
+            case ReadRoute:
+                return ExecuteReadsAsync(first.Route);
+            case PublishRoute:
+                return new ValueTask(PublishAsync());
+            default:
+                return new ValueTask(SendRunAsync(maxCommands: int.MaxValue));
         }
-
-        if (first.Command is not { } command)
-        {
-            Finish(first.Reply);
-            return default;
-        }
-
-        bool isPlainRead = first.Kind == CommandKind.Read && command.Keys.Length <= MultiGetRequest.MaxKeys;
-        // After a failure, reads go to SendRunAsync too, which then fails the commands without calling the cluster.
-        if (HasFailed || !isPlainRead)
-        {
-            return new ValueTask(SendRunAsync(maxCommands: int.MaxValue));
-        }
-
-        // A lone GET of a copy can use the who-has query. Strong reads share their calls to the primary instead.
-        if (first.Info!.Name == "get" && !first.IsStrong)
-        {
-            return ExecuteGetAsync(command.Keys[0]);
-        }
-
-        return ExecuteReadsAsync(first.IsStrong);
     }
 
-    private async Task ExecuteWorkAsync(Step step)
+    private async Task ExecuteWorkAsync(Step step, WorkRoute route)
     {
-        string? error;
-        if (HasFailed && !step.IsSetup)
+        int replyStart = replies.Length;
+        Failure? failure = HasFailed && !route.IsSetup ? Failure.EarlierFailed : await route.Work();
+        HasFailed |= failure is { IsOfCluster: true };
+        if (step.IsSilent)
         {
-            error = Errors.EarlierFailed;
-        }
-        else
-        {
-            error = await step.Work!();
+            replies.Truncate(replyStart);
         }
 
-        if (Errors.IsClusterFailure(error))
-        {
-            HasFailed = true;
-        }
-
-        // Without an error, the work has already written its reply. A setup command with a temporary error gets no
+        // Without a failure, the work has already written its reply. A setup command with a temporary failure gets no
         // reply, because OnSetupFailed closes the connection.
-        byte[] reply = error is null ? [] : RespWriter.ErrorOf(error);
-        bool closesWithoutReply = step.IsSetup && Errors.IsTemporary(error);
-        Finish(closesWithoutReply ? [] : reply);
-        if (step.IsSetup && error is not null)
+        bool needsReply = failure is not null && !(route.IsSetup && failure.IsTemporary);
+        FinishCommand(needsReply ? RespWriter.ErrorOf(failure!.Text) : [], failure, isForwarded: true);
+        if (route.IsSetup && failure is not null)
         {
-            OnSetupFailed(error);
+            OnSetupFailed(failure);
         }
 
-        client.OnCommand(step.Info!, step.AuditedKeys, reply, isForwarded: true);
         await client.YieldAsync();
     }
 
     private async ValueTask ExecuteGetAsync(string key)
     {
-        ReadResult read = await backend.GetAsync(key, isStrong: false);
+        ReadResult read = await backend.Cluster.GetAsync(key);
         if (MultiGetResult.IsKnown(read))
         {
             FinishGet(read.Entry, isForwarded: read.Forwarding != Forwarding.None);
@@ -206,49 +144,64 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         else
         {
             HasFailed = true;
-            Finish(RespWriter.ErrorOf(Errors.NothingDone(read.Detail)));
+            FailCommand(Failure.NothingDone(read.Detail));
         }
     }
 
     // Reads the keys of consecutive read commands in one call, so strong reads see one state. With concurrent calls, a
     // later command could see an older state than an earlier one.
-    private async ValueTask ExecuteReadsAsync(bool isStrong)
+    private async ValueTask ExecuteReadsAsync(Route route)
     {
         var keys = new List<string>();
+        int readCount = 0;
         foreach (Step step in _steps)
         {
-            if (step.Kind != CommandKind.Read || step.IsStrong != isStrong)
+            bool isTooLarge = readCount > 0 && keys.Count + step.Command.Keys.Length > MaxCommandsAtOnce;
+            if (step.Route != route || isTooLarge)
             {
                 break;
             }
 
-            string[] stepKeys = step.Command!.Keys;
-            if (keys.Count > 0 && keys.Count + stepKeys.Length > MaxCommandsAtOnce)
-            {
-                break;
-            }
-
-            keys.AddRange(stepKeys);
+            keys.AddRange(step.Command.Keys);
+            readCount++;
         }
 
-        MultiGetResult result = await backend.GetManyAsync([.. keys], isStrong);
+        MultiGetResult result = await backend.Cluster.GetManyAsync([.. keys], isStrong: route == ReadRoute.Strong);
         // For many keys, Found means that the read has succeeded. A key that does not exist is a null among the
         // entries.
         if (result.Read.Outcome != ReadOutcome.Found)
         {
             HasFailed = true;
-            Finish(RespWriter.ErrorOf(Errors.NothingDone(result.Read.Detail)));
+            FailCommand(Failure.NothingDone(result.Read.Detail));
         }
-        else if (result.Entries.Count < _steps.Peek().Command!.Keys.Length)
-        {
-            // The first command's values do not fit into one result. So the primary evaluates that command, and loads
-            // only the values that the command needs.
-            await SendRunAsync(maxCommands: 1);
-        }
-        else
+        else if (CanEvaluate(_steps.Peek(), result.Entries, firstEntry: 0))
         {
             FinishReads(result.Entries, isForwarded: result.Read.Forwarding != Forwarding.None);
         }
+        else
+        {
+            await SendRunAsync(readCount);
+        }
+    }
+
+    // Returns false if a read must go to the primary: it needs pages, or its values did not fit into the result.
+    private static bool CanEvaluate(in Step step, IReadOnlyList<Entry?> entries, int firstEntry)
+    {
+        int end = firstEntry + step.Command.Keys.Length;
+        if (end > entries.Count)
+        {
+            return false;
+        }
+
+        for (int i = firstEntry; i < end && step.Info.Has(CommandTraits.Pages); i++)
+        {
+            if (PagedValues.TreeOf(entries[i]?.ContentType) is not null)
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 
     // Evaluates the first waiting commands. The entries belong to the keys of these commands, in the same order. The
@@ -258,29 +211,24 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     {
         int nextEntry = 0;
         long evaluatedBytes = 0;
-        while (nextEntry < entries.Count)
+        while (nextEntry < entries.Count && CanEvaluate(_steps.Peek(), entries, nextEntry))
         {
-            Step step = _steps.Peek();
-            if (step.Command is not { } command || nextEntry + command.Keys.Length > entries.Count)
-            {
-                return;
-            }
-
             // The first command always runs. A further command runs only within MaxBytes and the memory limit.
             if (nextEntry > 0 && (replies.Length + evaluatedBytes >= MaxBytes || !TryReserveNextReply()))
             {
                 return;
             }
 
-            if (step.Info!.Name == "get")
+            Step step = _steps.Peek();
+            if (ReferenceEquals(step.Info, CommandTable.Get))
             {
                 FinishGet(entries[nextEntry], isForwarded);
                 nextEntry++;
                 continue;
             }
 
-            var states = new Dictionary<string, KeyState>(command.Keys.Length, StringComparer.Ordinal);
-            foreach (string key in command.Keys)
+            var states = new Dictionary<string, KeyState>(step.Command.Keys.Length, StringComparer.Ordinal);
+            foreach (string key in step.Command.Keys)
             {
                 Entry? entry = entries[nextEntry];
                 states[key] = entry is null ? default : KeyState.Of(entry);
@@ -289,8 +237,11 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
 
             // A command of the kind Read never looks at the time, so "now" is a placeholder. Reads that need the time
             // have the kind ReadAtPrimary.
-            var space = new KeySpace(states, now: default, backend.MaxValueBytes);
-            Finish(CommandEvaluator.Instance.Evaluate(command, space), isForwarded);
+            var space = new KeySpace(states, now: default, backend.Cluster.Time, backend.Random)
+            {
+                MaxValueBytes = backend.MaxValueBytes,
+            };
+            FinishEvaluated(backend.Evaluator.Evaluate(step.Command, space), isForwarded);
             evaluatedBytes += space.UsedBytes;
         }
     }
@@ -300,148 +251,191 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     {
         if (CollectionValues.KindOf(entry?.ContentType) != ValueKind.String)
         {
-            Finish(RespWriter.ErrorOf(Errors.WrongType), isForwarded);
+            FailCommand(Errors.WrongType, isForwarded);
             return;
         }
 
-        if (!TryReserveReply(entry?.Value?.Length ?? 0))
+        if (!_steps.Peek().IsSilent)
         {
-            Finish(RespWriter.ErrorOf(Errors.NoMemory), isForwarded);
+            if (!TryReserveReply(entry?.Value?.Length ?? 0))
+            {
+                FailCommand(Failure.NoMemory, isForwarded);
+                return;
+            }
+
+            replies.BulkOrNull(entry?.Value);
+        }
+
+        FinishCommand(reply: [], failure: null, isForwarded); // the reply is already written
+    }
+
+    // Publishes the messages of the first commands in one request.
+    private async Task PublishAsync()
+    {
+        List<Step> steps = CollectSteps(maxCommands: int.MaxValue);
+        Message[] messages = [.. steps.Select(static step => PushCommands.MessageOf(step.Info, step.Command))];
+        PublishOutcome outcome = await backend.Messages.PublishAsync(messages, backend.Cluster.Time.GetTimestamp());
+        if (outcome.Receivers is null)
+        {
+            FailCommands(steps.Count, outcome.Failure!);
             return;
         }
 
-        replies.BulkOrNull(entry?.Value);
-        Finish(reply: [], isForwarded); // the reply is already written
+        foreach (int count in outcome.Receivers)
+        {
+            FinishKnownReplies();
+            FinishEvaluated(RespWriter.Encode(reply => reply.Integer(count)), isForwarded: true);
+        }
     }
 
     // Sends the first commands as one run, and writes their replies.
     private async Task SendRunAsync(int maxCommands)
     {
-        CommandKind runKind = RunKindOf(_steps.Peek());
-        Command[] commands = CollectRun(runKind, maxCommands, out bool mayWrite);
-        RunOutcome outcome;
-        if (HasFailed)
+        List<Step> steps = CollectSteps(maxCommands);
+        var commands = new Command[steps.Count];
+        bool mayWrite = false;
+        for (int i = 0; i < commands.Length; i++)
         {
-            outcome = RunOutcome.Failed(Errors.EarlierFailed, _unsettled);
-        }
-        else if (runKind == CommandKind.Script)
-        {
-            outcome = await backend.RunScriptsAsync(commands, _unsettled, client.Disconnected);
-        }
-        else if (runKind == CommandKind.Publish)
-        {
-            outcome = await backend.PublishAsync(commands, _unsettled);
-        }
-        else
-        {
-            outcome = await backend.Runs.SendAsync(commands, mayWrite, _unsettled, clientGone: client.Disconnected);
+            commands[i] = steps[i].Command;
+            mayWrite |= steps[i].Info.MayWrite;
         }
 
-        _unsettled = outcome.Unsettled;
-        HasFailed = outcome.Result is null;
-        FinishRun(outcome, commands.Length);
+        RunOutcome outcome = await runs.SendAsync(commands, mayWrite);
+        if (outcome.Result is not { } result)
+        {
+            FailCommands(commands.Length, outcome.Failure!);
+            return;
+        }
+
+        if (result.OtherChanges is { } changes)
+        {
+            backend.Tracker.OnWritten(changes);
+        }
+
+        // The primary may have evaluated only the first commands. The other commands stay for the next run.
+        foreach (byte[]? reply in result.Replies)
+        {
+            FinishKnownReplies();
+            Step step = _steps.Peek();
+            (step.Route as RunRoute)?.OnEvaluated?.Invoke(result, reply);
+            InvalidateAndTrack(step);
+
+            // The primary answers a repeated run from its idempotency record. A reply that was too long for that record
+            // is null here.
+            FinishEvaluated(reply ?? RespWriter.ErrorOf(Errors.ReplyLost), isForwarded: true);
+        }
     }
 
-    // Scripts and PUBLISH commands have runs of their own. All other commands go to the primary together, like writes.
-    private static CommandKind RunKindOf(Step step) =>
-        step.Kind is CommandKind.Script or CommandKind.Publish ? step.Kind : CommandKind.Write;
-
-    // Returns the first commands that fit into one run. A step with a known reply is skipped, and does not end the run.
-    private Command[] CollectRun(CommandKind runKind, int maxCommands, out bool mayWrite)
+    private void InvalidateAndTrack(in Step step)
     {
-        var commands = new List<Command>();
+        if (step.Info.MayWrite)
+        {
+            backend.Tracker.OnWritten(step.Command);
+        }
+
+        OnRunCommandAnswered(step.Command);
+    }
+
+    // Returns the first steps that fit into one request: either messages, or the commands of a run. A step with a known
+    // reply is skipped, and does not end the request.
+    private List<Step> CollectSteps(int maxCommands)
+    {
+        bool publishes = _steps.Peek().Route is PublishRoute;
+        var steps = new List<Step>(Math.Min(_steps.Count, MaxCommandsAtOnce));
         int bytes = 0;
         int keyCount = 0;
-        mayWrite = false;
-        int maxCount = runKind == CommandKind.Script ? MaxCommandsAtOnce : maxCommands;
-        foreach (Step step in _steps.Where(static step => step.Reply is null).Take(maxCount))
+        foreach (Step step in _steps)
         {
-            if (step.Command is null || RunKindOf(step) != runKind)
+            if (step.Route is KnownRoute)
             {
-                break;
+                continue;
             }
 
             bytes += step.SizeBytes;
             keyCount += step.Command.KeyCount;
-            bool isTooLarge = bytes > MaxBytes || keyCount > MultiGetRequest.MaxKeys;
-            if (isTooLarge && commands.Count > 0)
+            bool isTooLarge = bytes > MaxBytes || keyCount > MultiGetRequest.MaxKeys || steps.Count == maxCommands;
+            bool hasOtherRoute = step.Route is WorkRoute || (step.Route is PublishRoute) != publishes;
+            if (hasOtherRoute || (isTooLarge && steps.Count > 0))
             {
                 break;
             }
 
-            commands.Add(step.Command);
-            mayWrite |= step.Kind == CommandKind.Write;
+            steps.Add(step);
         }
 
-        return [.. commands];
+        return steps;
     }
 
-    // The primary may have evaluated only the first commands of the run. The other commands stay for the next run.
-    private void FinishRun(RunOutcome outcome, int sentCommands)
+    // Fails the commands of a request. After an unknown outcome, their keys may have changed.
+    private void FailCommands(int count, Failure failure)
     {
-        RunResult? result = outcome.Result;
-        byte[]? errorReply = outcome.Error is null ? null : RespWriter.ErrorOf(outcome.Error);
-        int answeredCommands = result?.Replies.Length ?? sentCommands;
-        for (int i = 0; i < answeredCommands; i++)
+        HasFailed = true;
+        byte[] reply = RespWriter.ErrorOf(failure.Text);
+        for (int i = 0; i < count; i++)
         {
             FinishKnownReplies();
-            Step step = _steps.Peek();
-
-            // The primary answers a repeated run from its idempotency record. A reply that was too long for that record
-            // is null here.
-            byte[]? reply = errorReply ?? result!.Replies[i];
-            reply ??= RespWriter.ErrorOf(Errors.ReplyLost);
-            if (step.Info?.Name == "watch")
-            {
-                // RunResult.Versions has the versions of the run's keys. The keys of WATCH come last, because
-                // Session.AddDataCommand lets no command follow WATCH in the pipeline. A reply that begins with "+" is
-                // a status, here OK.
-                bool isOk = reply.AsSpan().StartsWith("+"u8);
-                OnWatched(isOk ? result!.Versions.TakeLast(step.Command!.Keys.Length) : null);
-            }
-
-            OnRunCommandAnswered(step, reply);
-            Finish(reply, isForwarded: true);
+            InvalidateAndTrack(_steps.Peek());
+            FinishCommand(reply, failure, isForwarded: true);
         }
     }
 
-    // Writes the known replies that stand in front of the next command of a run.
+    private void FailCommand(Failure failure, bool isForwarded = false) =>
+        FinishCommand(RespWriter.ErrorOf(failure.Text), failure, isForwarded);
+
+    // Writes the known replies that stand in front of the next command of a request.
     private void FinishKnownReplies()
     {
-        while (_steps.Peek().Reply is { } reply)
+        while (_steps.Peek().Route is KnownRoute known)
         {
-            Finish(reply);
+            Finish(known.Reply);
         }
     }
 
-    // Writes the reply of the first step, and removes that step.
-    private void Finish(ReadOnlySpan<byte> reply, bool isForwarded = false)
+    // Finishes the first command with the reply of its evaluation, if there is memory for that reply.
+    private void FinishEvaluated(byte[] reply, bool isForwarded)
+    {
+        Step step = _steps.Peek();
+        bool isScript = step.Info.Kind == CommandKind.Script;
+
+        // The reply of a pop is the only copy of its elements, so it is kept even beyond the memory limit.
+        bool mustKeep = isScript || step.Info.Has(CommandTraits.Removes);
+        if (step.IsSilent || TryReserveReply(reply.Length) || mustKeep)
+        {
+            Failure? failure = Errors.TextOf(reply);
+            FinishCommand(reply, isScript && failure is not null ? ScriptFailure : failure, isForwarded);
+        }
+        else if (step.Info.MayWrite)
+        {
+            FailCommand(Errors.ReplyLost, isForwarded);
+        }
+        else
+        {
+            FailCommand(Failure.NoMemory, isForwarded);
+        }
+    }
+
+    // Finishes the first step, and reports its command.
+    private void FinishCommand(ReadOnlySpan<byte> reply, Failure? failure, bool isForwarded)
+    {
+        Step step = Finish(reply);
+        Command command = step.Command;
+        string[] keys = command.Parts is null ? command.Keys : [.. command.Parts.SelectMany(static part => part.Keys)];
+        client.OnCommand(step.Info, keys, failure, isForwarded);
+    }
+
+    // Writes the reply of the first step, and removes that step. A known reply needs no reservation, because the memory
+    // for the commands includes it. RedisConnection.ExecuteAsync releases that memory only after the replies have their
+    // own, or are sent.
+    private Step Finish(ReadOnlySpan<byte> reply)
     {
         Step step = _steps.Dequeue();
         SizeBytes -= step.SizeBytes;
-        if (step.Command is not { } command)
+        if (!step.IsSilent)
         {
-            // This reply needs no reservation, because the memory for the commands includes step.SizeBytes.
-            // RedisConnection.ExecuteAsync releases that memory only after the replies have their own, or are sent.
             replies.Raw(reply);
-            return;
         }
 
-        if (!TryReserveReply(reply.Length))
-        {
-            bool mayHaveWritten = step.Kind is CommandKind.Write or CommandKind.Script;
-            reply = RespWriter.ErrorOf(mayHaveWritten ? Errors.ReplyLost : Errors.NoMemory);
-        }
-
-        replies.Raw(reply);
-
-        // A script can return any error text, so the audit log and the statistics get a plain ERR. Otherwise a script
-        // could return NOPERM and so make its writes look refused, or put a stored value into the audit log. A reply
-        // that begins with "-" is an error. After a failure of the cluster, the error is not the script's own.
-        bool isScriptError = step.Kind == CommandKind.Script && !HasFailed && reply.StartsWith("-"u8);
-        ReadOnlySpan<byte> reportedReply = isScriptError ? "-ERR\r\n"u8 : reply;
-        string[] keys = command.Parts is null ? command.Keys : [.. command.Parts.SelectMany(static part => part.Keys)];
-        client.OnCommand(step.Info!, keys, reportedReply, isForwarded);
+        return step;
     }
 
     private bool TryReserveReply(int replyBytes) =>

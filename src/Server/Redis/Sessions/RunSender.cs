@@ -5,14 +5,32 @@ using Diststore.Server.Redis.Protocol;
 
 namespace Diststore.Server.Redis.Sessions;
 
+/// <summary>The outcome of a run.</summary>
+/// <param name="Result">The result; null if the run has failed.</param>
+/// <param name="Failure">The failure, or null.</param>
+/// <param name="Unsettled">
+/// The idempotency token of a run that may still take effect. Pass this token with the client's next run.
+/// </param>
+internal readonly record struct RunOutcome(
+    RunResult? Result,
+    Failure? Failure = null,
+    IdempotencyToken? Unsettled = null
+)
+{
+    /// <summary>Returns the outcome of a run without a result.</summary>
+    public static RunOutcome Failed(Failure failure, IdempotencyToken? unsettled = null) =>
+        new(Result: null, failure, unsettled);
+}
+
 /// <summary>
 /// Sends the runs of all connections of a process to the primary. Short runs that arrive while a request is under way
 /// share the next request, with one idempotency record and one set of timers. A token here is always an idempotency
 /// token. A request is "unsettled" if its outcome is unknown and it may still take effect. Thread-safe.
 /// </summary>
-/// <param name="backend">The cluster.</param>
+/// <param name="cluster">The cluster.</param>
 /// <param name="random">Creates idempotency tokens. Must be thread-safe if sessions run on several threads.</param>
-internal sealed class RunSender(Backend backend, Random random)
+/// <param name="maxValueBytes">The maximum length of a value.</param>
+internal sealed class RunSender(ClusterCalls cluster, Random random, int maxValueBytes)
 {
     /// <summary>
     /// The limit for the runs of a shared request, in bytes. The request must count as a short write at the primary.
@@ -36,19 +54,23 @@ internal sealed class RunSender(Backend backend, Random random)
 
     // No attempt begins later than this after the start of a command. The margin before MaxWait lets a run that was
     // never sent fail with "nothing was done", and not with an unknown outcome.
-    private static readonly TimeSpan AttemptDeadline = Backend.MaxWait - TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan AttemptDeadline = ClusterCalls.MaxWait - TimeSpan.FromMilliseconds(250);
 
     // A fingerprint detects an idempotency key that is reused for another request. The idempotency keys of runs are
     // random, so runs need no fingerprint.
     private static readonly byte[] NoFingerprint = new byte[HashBytes];
 
+    private static readonly Failure Withdrawn = Failure.NothingDone(
+        "the primary has not answered, and a script is not sent twice; try again"
+    );
+
     // A committed position from the replies to recent writes. Each new idempotency token carries this position.
-    private readonly RecentPosition _recentPosition = new(backend.Time);
+    private readonly RecentPosition _recentPosition = new(cluster.Time);
     private readonly Lock _lock = new();
     private SharedRequest? _collecting; // the request that runs can join; guarded by _lock
     private Task _lastSent = Task.CompletedTask; // ends with the latest shared request; guarded by _lock
 
-    private TimeProvider Time => backend.Time;
+    private TimeProvider Time => cluster.Time;
 
     /// <summary>Sends a run. After a failover, repeats the request with the same idempotency token.</summary>
     /// <param name="commands">At least one command.</param>
@@ -56,23 +78,30 @@ internal sealed class RunSender(Backend backend, Random random)
     /// <param name="unsettled">
     /// The token of an earlier run of this client whose outcome is unknown. That run may still take effect.
     /// </param>
-    /// <param name="began">The timestamp from which <see cref="Backend.MaxWait"/> counts; null for now.</param>
+    /// <param name="clientTime">
+    /// See <see cref="Transaction.ClientTime"/>. Unless it is zero, the run shares no request, because the other runs
+    /// would wait with it.
+    /// </param>
     /// <param name="clientGone">
-    /// Cancelled when the client has gone. That shortens the wait to <see cref="Backend.MaxWaitWithoutClient"/>.
+    /// Cancelled when the client has gone. That shortens the wait to <see cref="ClusterCalls.MaxWaitWithoutClient"/>.
     /// </param>
     public async Task<RunOutcome> SendAsync(
         Command[] commands,
         bool mayWrite,
         IdempotencyToken? unsettled = null,
-        long? began = null,
+        TimeSpan clientTime = default,
         CancellationToken clientGone = default
     )
     {
-        long start = began ?? Time.GetTimestamp();
+        long start = Time.GetTimestamp();
         if (!mayWrite)
         {
-            Transaction read = Transaction.OfRun(commands, token: null, backend.MaxValueBytes) with { IsRead = true };
-            RunOutcome outcome = await SendUntilAnsweredAsync(read, start, clientGone);
+            Transaction read = Transaction.OfRun(commands, token: null, maxValueBytes) with
+            {
+                IsRead = true,
+                ClientTime = clientTime,
+            };
+            RunOutcome outcome = FailIfWithdrawn(await SendUntilAnsweredAsync(read, start, clientGone));
             return outcome with { Unsettled = unsettled };
         }
 
@@ -82,7 +111,7 @@ internal sealed class RunSender(Backend backend, Random random)
         }
 
         // A run that the primary has not reached joins the next request.
-        bool mayShare = unsettled is null && began is null;
+        bool mayShare = unsettled is null && clientTime == TimeSpan.Zero;
         while (
             mayShare && Time.GetElapsedTime(start) < MaxAgeToJoin && TryJoin(commands, start, clientGone) is { } part
         )
@@ -94,35 +123,29 @@ internal sealed class RunSender(Backend backend, Random random)
             }
         }
 
-        Transaction alone = Transaction.OfRun(commands, NewToken(), backend.MaxValueBytes);
-        return await SendUntilAnsweredAsync(alone, start, clientGone);
+        Transaction alone = Transaction.OfRun(commands, NewToken(), maxValueBytes) with { ClientTime = clientTime };
+        return FailIfWithdrawn(await SendUntilAnsweredAsync(alone, start, clientGone));
     }
 
-    /// <summary>
-    /// Sends a command that loads the keys of scripts. The result decides whether the scripts write, so it must not
-    /// rest on the primary's lease.
-    /// </summary>
-    public ValueTask<RunOutcome> LoadForScriptsAsync(Command load, long began)
+    // Makes sure that a request whose outcome is unknown cannot take effect later. Otherwise it could overwrite the
+    // client's next write. Returns null if the request is settled, or else the outcome for the client's next command.
+    private async Task<RunOutcome?> SettleAsync(IdempotencyToken unsettled, long began)
     {
-        Transaction request = Transaction.OfRun([load], token: null, backend.MaxValueBytes);
-        return SendUntilAnsweredAsync(request, began, CancellationToken.None);
-    }
-
-    /// <summary>
-    /// Makes sure that a request whose outcome is unknown cannot take effect later. Otherwise it could overwrite the
-    /// client's next write. Returns null if the request is settled, or else the outcome for the client's next command.
-    /// </summary>
-    public async Task<RunOutcome?> SettleAsync(IdempotencyToken unsettled, long began)
-    {
-        Transaction empty = Transaction.OfRun([InternalCommands.Literal([])], unsettled, backend.MaxValueBytes);
+        Transaction empty = Transaction.OfRun([InternalCommands.Literal([])], unsettled, maxValueBytes);
         RunOutcome outcome = await WithdrawAsync(empty, began);
-        return outcome.Unsettled is null ? null : RunOutcome.Failed(Errors.NothingDone(Backend.NoAnswer), unsettled);
+        return outcome.Unsettled is null
+            ? null
+            : RunOutcome.Failed(Failure.NothingDone(ClusterCalls.NoAnswer), unsettled);
     }
+
+    // A result without replies says that the request was withdrawn: no attempt has had an effect, and none will.
+    private static RunOutcome FailIfWithdrawn(RunOutcome outcome) =>
+        outcome.Result is { Replies: [] } ? RunOutcome.Failed(Withdrawn) : outcome;
 
     private static RunOutcome FailureOf(Transaction request, string reason) =>
         request.IsRepeat
-            ? RunOutcome.Failed(Errors.UnknownOutcome(reason), request.IdempotencyToken)
-            : RunOutcome.Failed(Errors.NothingDone(reason));
+            ? RunOutcome.Failed(Failure.Unknown(reason), request.IdempotencyToken)
+            : RunOutcome.Failed(Failure.NothingDone(reason));
 
     // Adds a run to the request that collects runs, or begins such a request. Returns null if the run is too long.
     private Part? TryJoin(Command[] commands, long began, CancellationToken clientGone)
@@ -172,7 +195,7 @@ internal sealed class RunSender(Backend backend, Random random)
 
     private async Task<RunOutcome> SendSharedAsync(SharedRequest request)
     {
-        Transaction runs = Transaction.OfRun([.. request.Commands], NewToken(), backend.MaxValueBytes) with
+        Transaction runs = Transaction.OfRun([.. request.Commands], NewToken(), maxValueBytes) with
         {
             RunLengths = [.. request.RunLengths],
         };
@@ -190,7 +213,8 @@ internal sealed class RunSender(Backend backend, Random random)
             return await WithdrawAsync(runs with { IdempotencyToken = token }, request.Began);
         }
 
-        return Errors.IsNothingDone(outcome.Error) ? new RunOutcome(new RunResult(Replies: [], Versions: [])) : outcome;
+        bool isNothingDone = outcome.Failure?.Kind == FailureKind.NothingDone;
+        return isNothingDone ? new RunOutcome(new RunResult(Replies: [], Versions: [])) : outcome;
     }
 
     private ValueTask<RunOutcome> WithdrawAsync(Transaction request, long began) =>
@@ -205,24 +229,24 @@ internal sealed class RunSender(Backend backend, Random random)
         CancellationToken clientGone
     )
     {
-        TimeSpan deadline = clientGone.IsCancellationRequested ? Backend.MaxWaitWithoutClient : AttemptDeadline;
-        TimeSpan timeLeft = backend.TimeLeft(began, deadline);
+        TimeSpan deadline = clientGone.IsCancellationRequested ? ClusterCalls.MaxWaitWithoutClient : AttemptDeadline;
+        TimeSpan timeLeft = cluster.TimeLeft(began, deadline);
         if (timeLeft == TimeSpan.Zero)
         {
-            return FailureOf(request, Backend.NoAnswer);
+            return FailureOf(request, ClusterCalls.NoAnswer);
         }
 
         using var stopAttempts = new CancellationTokenSource(timeLeft, Time);
         using CancellationTokenRegistration onClientGone = clientGone.UnsafeRegister(
-            _ => stopAttempts.CancelAfter(backend.TimeLeft(began, Backend.MaxWaitWithoutClient)),
+            _ => stopAttempts.CancelAfter(cluster.TimeLeft(began, ClusterCalls.MaxWaitWithoutClient)),
             state: null
         );
         while (true)
         {
-            WriteResult result = await backend.WithinMaxWaitAsync(
-                backend.Store.WriteAsync(request, stopAttempts.Token),
+            WriteResult result = await cluster.WithinMaxWaitAsync(
+                cluster.Store.WriteAsync(request, stopAttempts.Token),
                 began,
-                late: new WriteResult(WriteOutcome.Unknown, Version: default, Node: "", Backend.NoAnswer)
+                late: new WriteResult(WriteOutcome.Unknown, Version: default, Node: "", ClusterCalls.NoAnswer)
             );
             _recentPosition.Update(result);
             if (result.Run is not null)
@@ -234,7 +258,7 @@ internal sealed class RunSender(Backend backend, Random random)
             {
                 // An earlier attempt may have taken effect, but its idempotency record may have expired. The primary
                 // refuses all further attempts as outdated, so the request is settled.
-                return RunOutcome.Failed(Errors.UnknownOutcome("the primary no longer remembers its outcome"));
+                return RunOutcome.Failed(Failure.Unknown("the primary no longer remembers its outcome"));
             }
 
             // Only a primary with an older release of Diststore answers a run with this outcome.
@@ -248,13 +272,13 @@ internal sealed class RunSender(Backend backend, Random random)
             // position as outdated.
             if (result.Outcome == WriteOutcome.Unknown && request.IdempotencyToken?.Position is not null)
             {
-                request = request with { IsRepeat = true };
+                request = request.AfterUnknownOutcome();
             }
 
-            bool isTimeUp = Time.GetElapsedTime(began) + Backend.RetryPause >= AttemptDeadline;
+            bool isTimeUp = Time.GetElapsedTime(began) + ClusterCalls.RetryPause >= AttemptDeadline;
             if (stopAttempts.IsCancellationRequested || isTimeUp)
             {
-                return FailureOf(request, result.Detail ?? Backend.NoAnswer);
+                return FailureOf(request, result.Detail ?? ClusterCalls.NoAnswer);
             }
 
             if (result.Outcome == WriteOutcome.Outdated)
@@ -264,7 +288,7 @@ internal sealed class RunSender(Backend backend, Random random)
             }
             else
             {
-                await Task.Delay(Backend.RetryPause, Time, CancellationToken.None);
+                await Task.Delay(ClusterCalls.RetryPause, Time, CancellationToken.None);
             }
         }
     }
@@ -275,7 +299,7 @@ internal sealed class RunSender(Backend backend, Random random)
         Span<byte> hash = stackalloc byte[HashBytes];
         random.NextBytes(hash);
         string recordKey = InternalKeys.IdempotencyRecord(hash);
-        return new IdempotencyToken(recordKey, NoFingerprint, Backend.MaxWait, _recentPosition.Value);
+        return new IdempotencyToken(recordKey, NoFingerprint, ClusterCalls.MaxWait, _recentPosition.Value);
     }
 
     // The runs of several connections, one after the other. Guarded by _lock while the request collects runs.
@@ -311,12 +335,21 @@ internal sealed class RunSender(Backend backend, Random random)
     // One run in a shared request, with the indexes of its first reply and its first version in the request's result.
     private readonly record struct Part(SharedRequest Request, Command[] Commands, int FirstCommand, int FirstKey)
     {
-        // Returns the outcome of this run; null if the primary has evaluated none of its commands.
+        private bool HasScript => Array.Exists(Commands, static command => command.Work == CommandWork.Script);
+
+        // Returns the outcome of this run; null if the run must be sent again, because none of its commands was
+        // evaluated.
         public RunOutcome? OutcomeIn(RunOutcome shared)
         {
             if (shared.Result is not { } result)
             {
                 return shared;
+            }
+
+            // The request may have been withdrawn because this script has crashed a primary.
+            if (result.Replies is [] && HasScript)
+            {
+                return RunOutcome.Failed(Withdrawn);
             }
 
             int answered = Math.Min(Commands.Length, result.Replies.Length - FirstCommand);
@@ -326,8 +359,10 @@ internal sealed class RunSender(Backend backend, Random random)
             }
 
             int keyCount = Command.CountKeys(Commands.AsSpan(0, answered));
-            byte[]?[] replies = result.Replies[FirstCommand..(FirstCommand + answered)];
-            return new RunOutcome(new RunResult(replies, result.Versions[FirstKey..(FirstKey + keyCount)]));
+            Range own = FirstCommand..(FirstCommand + answered);
+            KeyVersion[] versions = result.Versions[FirstKey..(FirstKey + keyCount)];
+            KeyVersion[]? otherChanges = HasScript ? result.OtherChanges : null;
+            return new RunOutcome(new RunResult(result.Replies[own], versions, otherChanges, result.Times?[own]));
         }
     }
 }

@@ -7,7 +7,8 @@ namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
 /// Executes the commands that concern the connection or describe the server. Keeps the state that these commands set,
-/// such as the selected database and the client's name. Not thread-safe.
+/// such as the selected database and the client's name. A command writes its reply and returns null, or returns the
+/// failure. Not thread-safe.
 /// </summary>
 /// <param name="backend">The cluster.</param>
 /// <param name="client">The connection.</param>
@@ -57,20 +58,10 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
                 $"redis_version:{RedisVersion}\r\nredis_mode:standalone\r\nserver_name:diststore\r\narch_bits:64"
             ),
             ("Memory", "maxmemory_policy:noeviction"),
-            ("Persistence", backend.Store.HasLostPrimary ? "loading:1" : "loading:0"),
+            ("Persistence", backend.Cluster.Store.HasLostPrimary ? "loading:1" : "loading:0"),
             ("Replication", "role:master\r\nconnected_slaves:0"),
             ("Cluster", "cluster_enabled:0"),
         ];
-
-    /// <summary>Executes a command whose number of arguments was checked.</summary>
-    public void Execute(string name, byte[][] arguments)
-    {
-        string? error = Dispatch(name, arguments);
-        if (error is not null)
-        {
-            reply.Error(error);
-        }
-    }
 
     /// <summary>Writes the reply to TIME.</summary>
     public static void WriteTime(RespWriter reply, DateTimeOffset now)
@@ -93,58 +84,45 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
             + $"or more than {MaxNameBytes} bytes.";
     }
 
-    // Writes the reply and returns null, or returns the error. Auth, Select, Hello and the other methods that Dispatch
-    // calls for their result follow the same rule.
-    private string? Dispatch(string name, byte[][] arguments)
+    public Failure? Echo(byte[] text)
     {
-        string subcommand = arguments.Length > 1 ? Call.Option(arguments[1]) : "";
-        switch (name)
+        reply.Bulk(text);
+        return null;
+    }
+
+    public Failure? Time()
+    {
+        WriteTime(reply, backend.Cluster.Time.GetUtcNow());
+        return null;
+    }
+
+    public Failure? Function(byte[][] arguments)
+    {
+        if (Call.Option(arguments[1]) != "FLUSH")
         {
-            case "ping" when arguments.Length == 1:
-                reply.Raw("+PONG\r\n"u8);
-                return null;
-            case "ping" or "echo" when arguments.Length == 2:
-                reply.Bulk(arguments[1]);
-                return null;
-            case "ping":
-                return Errors.Arity(name);
-            case "hello":
-                return Hello(arguments);
-            case "auth":
-                return Auth(arguments);
-            case "select":
-                return Select(arguments[1]);
-            case "reset":
-                Reset();
-                return null;
-            case "time":
-                WriteTime(reply, backend.Time.GetUtcNow());
-                return null;
-            case "info":
-                WriteInfo([.. arguments.Skip(1).Select(Call.Option)]);
-                return null;
-            case "config" when subcommand == "GET" && arguments.Length > 2:
+            return Errors.UnknownSubcommand(arguments);
+        }
+
+        reply.Ok(); // there are no functions to delete
+        return null;
+    }
+
+    public Failure? Config(byte[][] arguments)
+    {
+        switch (Call.Option(arguments[1]))
+        {
+            case "GET" when arguments.Length > 2:
                 WriteMatchingConfig(arguments[2..]);
                 return null;
-            case "client":
-                return ExecuteClientSubcommand(arguments);
-            case "command":
-                return DescribeCommands(arguments);
-            case "function" when subcommand == "FLUSH": // there are no functions to delete
-            case "unwatch": // arrives here only inside MULTI, and EXEC ends the watch anyway
-                reply.Ok();
-                return null;
-            case "save":
-                return "ERR the masters persist each write; for a backup, run 'diststore backup'";
-            case "shutdown":
-                return "ERR clients cannot stop this process; send it SIGTERM";
+            case "SET":
+                return "ERR CONFIG SET failed: clients cannot change the settings of this process";
             default:
                 return Errors.UnknownSubcommand(arguments);
         }
     }
 
     // AUTH [user] token
-    private string? Auth(byte[][] arguments)
+    public Failure? Auth(byte[][] arguments)
     {
         if (arguments.Length == 2 && !client.RequiresToken)
         {
@@ -157,7 +135,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         }
 
         byte[]? user = arguments.Length == 3 ? arguments[1] : null;
-        string? error = Authenticate(user, token: arguments[^1]);
+        Failure? error = Authenticate(user, token: arguments[^1]);
         if (error is null)
         {
             reply.Ok();
@@ -166,14 +144,14 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         return error;
     }
 
-    private string? Authenticate(byte[]? user, byte[] token)
+    private Failure? Authenticate(byte[]? user, byte[] token)
     {
         string userName = user is null ? DefaultUser : Errors.ToShortText(user);
         bool isValid = client.TryAuthenticate(userName, Encoding.UTF8.GetString(token));
-        return isValid ? null : WrongAccessTokenError;
+        return isValid ? null : Failure.Denied(WrongAccessTokenError);
     }
 
-    private string? Select(byte[] index)
+    public Failure? Select(byte[] index)
     {
         string? error = Databases.Parse(index, out int database);
         if (error is null)
@@ -185,7 +163,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         return error;
     }
 
-    private void Reset()
+    public void Reset()
     {
         Database = 0;
         reply.Protocol = 2;
@@ -195,7 +173,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     }
 
     // HELLO [protocol [AUTH user token] [SETNAME name]]
-    private string? Hello(byte[][] arguments)
+    public Failure? Hello(byte[][] arguments)
     {
         long protocol = reply.Protocol;
         if (arguments.Length > 1 && !Numbers.TryParse(arguments[1], out protocol))
@@ -214,7 +192,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         {
             string option = Call.Option(arguments[position]);
             int valuesLeft = arguments.Length - position - 1;
-            string? error;
+            Failure? error;
             if (option == "AUTH" && valuesLeft >= 2)
             {
                 error = Authenticate(user: arguments[position + 1], token: arguments[position + 2]);
@@ -239,9 +217,11 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
 
         if (client.Rights == Rights.None)
         {
-            return "NOAUTH HELLO must be called with the client already authenticated, "
-                + "otherwise the HELLO <proto> AUTH <user> <pass> option "
-                + "can be used to authenticate the client and select the RESP protocol version at the same time";
+            return Failure.Denied(
+                "NOAUTH HELLO must be called with the client already authenticated, "
+                    + "otherwise the HELLO <proto> AUTH <user> <pass> option "
+                    + "can be used to authenticate the client and select the RESP protocol version at the same time"
+            );
         }
 
         reply.Protocol = (int)protocol;
@@ -275,14 +255,16 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         reply.Integer(value);
     }
 
-    private void WriteInfo(string[] requested)
+    public Failure? Info(byte[][] arguments)
     {
+        string[] requested = [.. arguments.Skip(1).Select(Call.Option)];
         bool wantsAll =
             requested.Length == 0 || requested.Any(static name => name is "ALL" or "DEFAULT" or "EVERYTHING");
         IEnumerable<string> sections = InfoSections
             .Where(section => wantsAll || requested.Contains(section.Name, StringComparer.OrdinalIgnoreCase))
             .Select(static section => $"# {section.Name}\r\n{section.Text}\r\n");
         reply.Verbatim(string.Join("\r\n", sections));
+        return null;
     }
 
     private void WriteMatchingConfig(byte[][] patterns)
@@ -303,7 +285,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         return Glob.Matches(Encoding.UTF8.GetBytes(lowerCasePattern), Encoding.ASCII.GetBytes(settingName));
     }
 
-    private string? ExecuteClientSubcommand(byte[][] arguments)
+    public Failure? Client(byte[][] arguments)
     {
         switch (Call.Option(arguments[1]))
         {
@@ -350,7 +332,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         );
     }
 
-    private string? DescribeCommands(byte[][] arguments)
+    public Failure? DescribeCommands(byte[][] arguments)
     {
         // COMMAND without a subcommand is the same as COMMAND INFO. The arguments after COMMAND INFO name the commands
         // to describe.
@@ -403,10 +385,16 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         reply.Integer(command.Arity);
         reply.Array(1); // the flags: always exactly one
         reply.Status(FlagOf(command));
-        bool hasKeys = command.LastKey != 0;
-        reply.Integer(hasKeys ? 1 : 0); // the position of the first key among the arguments
-        reply.Integer(command.LastKey);
-        reply.Integer(hasKeys ? command.KeyStep : 0);
+        KeySpec keys = command.Keys;
+        if (keys.Count == 0)
+        {
+            reply.Raw(":0\r\n:0\r\n:0\r\n"u8);
+            return;
+        }
+
+        reply.Integer(keys.First);
+        reply.Integer(keys.Count == KeySpec.ToEnd ? -1 : keys.PositionOf(keys.Count - 1));
+        reply.Integer(Math.Max(1, keys.Step));
     }
 
     private static string FlagOf(CommandInfo command)
@@ -416,6 +404,6 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
             return "fast";
         }
 
-        return command.Writes ? "write" : "readonly";
+        return command.MayWrite ? "write" : "readonly";
     }
 }

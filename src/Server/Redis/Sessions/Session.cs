@@ -1,4 +1,3 @@
-using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
@@ -22,7 +21,7 @@ internal sealed class Session
     private readonly IClient _client;
     private readonly bool _readsCopies;
     private readonly Pipeline _pipeline;
-    private readonly ServerCommands _serverCommands;
+    private readonly ClientRuns _runs;
 
     // Builds a "known" reply: one that needs no call to the cluster. That reply then waits in the pipeline behind
     // earlier commands. The protocol of this writer is the one that the client has chosen.
@@ -37,7 +36,8 @@ internal sealed class Session
     private bool _waitsForPipeline;
     private PushCommands? _pushCommands; // created by the first command for subscriptions or tracking
     private bool _hasWatchFailed; // true if a WATCH has not learned the versions of its keys
-    private int? _databaseAfterExec; // chosen by a SELECT in the transaction whose EXEC is in the pipeline
+    private ReplyMode _replyMode; // chosen by CLIENT REPLY
+    private bool _isSilent; // true if the command that is added to the pipeline gets no reply
     private Multi? _multi; // the open transaction; null outside MULTI
 
     /// <param name="backend">The cluster.</param>
@@ -48,13 +48,39 @@ internal sealed class Session
         _backend = backend;
         _client = client;
         _readsCopies = readsCopies;
-        _pipeline = new Pipeline(backend, client, Replies)
+        _runs = new ClientRuns(backend.Runs, client);
+        _pipeline = new Pipeline(backend, client, _runs, Replies)
         {
-            OnWatched = OnWatched,
-            OnRunCommandAnswered = OnRunCommandAnswered,
+            // Tracks the keys again, because an earlier write of the same run may have just invalidated them.
+            OnRunCommandAnswered = TrackReadKeys,
             OnSetupFailed = OnSetupFailed,
         };
-        _serverCommands = new ServerCommands(backend, client, _knownReply);
+        Server = new ServerCommands(backend, client, _knownReply);
+    }
+
+    private enum ReplyMode
+    {
+        On = 0,
+        Off = 1,
+        SkipNext = 2,
+    }
+
+    /// <summary>The commands that describe the server or set the state of the connection.</summary>
+    public ServerCommands Server { get; }
+
+    /// <summary>The commands for subscriptions and tracking. The first use creates the client's mailbox.</summary>
+    public PushCommands Pushes
+    {
+        get
+        {
+            if (_pushCommands is null)
+            {
+                _pushCommands = new PushCommands(_backend, new Mailbox(Server.Id, _client), Replies);
+                _backend.Pushes.Add(_pushCommands.Mailbox);
+            }
+
+            return _pushCommands;
+        }
     }
 
     /// <summary>The replies that are not sent yet. The connection sends and clears them.</summary>
@@ -178,6 +204,158 @@ internal sealed class Session
         }
     }
 
+    // The rows of SessionCommands call the following methods.
+
+    public KeyScans NewScan() => new(_backend.Cluster, _client, Server.Database, Replies);
+
+    public Flush NewFlush() => new(_backend, _client, Server.Database, _runs, Replies);
+
+    public Failure? BeginTransaction()
+    {
+        if (_multi is not null)
+        {
+            return "ERR MULTI calls can not be nested";
+        }
+
+        _multi = new Multi { Database = Server.Database };
+        return ReplyOk();
+    }
+
+    public Failure? Exec()
+    {
+        if (_multi is not { } multi)
+        {
+            return "ERR EXEC without MULTI";
+        }
+
+        Failure? failure = null;
+        if (multi.IsAborted)
+        {
+            failure = "EXECABORT Transaction discarded because of previous errors.";
+        }
+        else if (_hasWatchFailed)
+        {
+            _knownReply.NullArray(); // the versions of the watched keys are unknown, so the keys count as changed
+        }
+        else
+        {
+            AddTransaction(multi);
+        }
+
+        EndTransactionAndWatch();
+        return failure;
+    }
+
+    public Failure? Discard()
+    {
+        if (_multi is null)
+        {
+            return "ERR DISCARD without MULTI";
+        }
+
+        EndTransactionAndWatch();
+        return ReplyOk();
+    }
+
+    public Failure? Unwatch()
+    {
+        // Inside MULTI, the keys stay watched until EXEC.
+        if (_multi is null)
+        {
+            EndTransactionAndWatch();
+        }
+
+        return ReplyOk();
+    }
+
+    public Failure? Quit()
+    {
+        Close();
+        return ReplyOk();
+    }
+
+    public Failure? Reset()
+    {
+        EndTransactionAndWatch();
+        StopListening();
+        _replyMode = ReplyMode.On;
+        _isSilent = false;
+        Server.Reset();
+        return null;
+    }
+
+    public Failure? Ping(byte[][] arguments)
+    {
+        if (arguments.Length > 2)
+        {
+            return Errors.Arity("ping");
+        }
+
+        if (_backend.Cluster.Store.HasLostPrimary && !IsSubscribed && _multi is null)
+        {
+            return new Failure(FailureKind.NothingDone, Errors.LostPrimary);
+        }
+
+        if (IsResp2Subscriber)
+        {
+            _knownReply.Array(2);
+            _knownReply.Bulk("pong");
+            return Server.Echo(arguments.Length == 2 ? arguments[1] : []);
+        }
+
+        if (arguments.Length == 2)
+        {
+            return Server.Echo(arguments[1]);
+        }
+
+        _knownReply.Raw("+PONG\r\n"u8);
+        return null;
+    }
+
+    public Failure? Hello(byte[][] arguments)
+    {
+        // Without a redirect, the client gets its invalidations itself. That needs RESP3.
+        bool asksForResp2 = arguments.Length > 1 && arguments[1].AsSpan().SequenceEqual("2"u8);
+        if (asksForResp2 && _pushCommands?.Tracking is { RedirectSessionId: 0 })
+        {
+            return "ERR RESP2 has no invalidations; send CLIENT TRACKING OFF first";
+        }
+
+        return Server.Hello(arguments);
+    }
+
+    public Failure? Client(byte[][] arguments)
+    {
+        if (arguments.Length != 3 || Call.Option(arguments[1]) != "REPLY" || _multi is not null)
+        {
+            return Server.Client(arguments);
+        }
+
+        switch (Call.Option(arguments[2]))
+        {
+            case "ON":
+                _replyMode = ReplyMode.On;
+                break;
+            case "OFF":
+                _replyMode = ReplyMode.Off;
+                break;
+            case "SKIP":
+                _replyMode = _replyMode == ReplyMode.Off ? ReplyMode.Off : ReplyMode.SkipNext;
+                break;
+            default:
+                return Errors.Syntax;
+        }
+
+        _isSilent = _replyMode != ReplyMode.On;
+        return ReplyOk();
+    }
+
+    private Failure? ReplyOk()
+    {
+        _knownReply.Ok();
+        return null;
+    }
+
     // Moves requests to the pipeline, and stops at a request that depends on the results of earlier requests.
     private void FillPipeline()
     {
@@ -191,9 +369,7 @@ internal sealed class Session
             RespRequest request = _requests.Peek();
             CommandInfo? info = request.Error is null ? CommandTable.Find(request.Arguments[0]) : null;
 
-            // AUTH, HELLO and RESET change the access token or the protocol. Earlier commands must run with the
-            // previous token and protocol, so these three commands wait until the pipeline is empty.
-            if (_pipeline.Count > 0 && info?.Name is "auth" or "hello" or "reset")
+            if (_pipeline.Count > 0 && info is not null && info.Has(CommandTraits.ChangesConnection))
             {
                 break;
             }
@@ -220,115 +396,85 @@ internal sealed class Session
 
     private void AddToPipeline(in RespRequest request, CommandInfo? info)
     {
+        _isSilent = _replyMode != ReplyMode.On;
+        if (_replyMode == ReplyMode.SkipNext)
+        {
+            _replyMode = ReplyMode.On;
+        }
+
+        byte[][] arguments = request.Arguments;
         if (info is null)
         {
-            string unreadableError = request.Error ?? Errors.UnknownCommand(request.Arguments);
-            Refuse(request, info, keys: [], unreadableError);
+            RefuseUnknown(request);
             return;
         }
 
-        string? error = CheckRequest(request, info);
-        if (error is not null)
+        if (CheckRequest(request, info) is { } failure)
         {
-            Refuse(request, info, keys: [], error);
+            Refuse(request, info, keys: [], failure);
             return;
         }
 
-        if (!TryReserveForTransaction(info, request))
+        int database = _multi?.Database ?? Server.Database;
+        if (info.FindKeys(arguments, database, _client.AllowedKeyPrefix, out string[] keys) is { } error)
         {
-            Refuse(request, info, keys: [], Errors.NoMemory);
+            bool isKeyDenied = keys.Length > 0;
+            Refuse(request, info, keys, new Failure(isKeyDenied ? FailureKind.Denied : FailureKind.Invalid, error));
             return;
         }
 
-        error = ConvertKeys(info, request.Arguments, out string[] keys);
-        if (error is not null)
+        bool isSetup = _multi is null && info.IsSetupWith?.Invoke(arguments) == true;
+        if (isSetup || info.Kind is CommandKind.Alone or CommandKind.Listen)
         {
-            Refuse(request, info, keys, error);
-            return;
-        }
-
-        if (PushCommands.Handles(info, request.Arguments) && _multi is null)
-        {
-            AddPushCommand(info, request);
-        }
-        else if (info.Name == "script" && Call.Option(request.Arguments[1]) == "LOAD")
-        {
-            AddScriptLoad(info, request);
-        }
-        else if (info.Kind == CommandKind.Alone)
-        {
-            AddStandaloneCommand(info, request);
+            AddWork(info, request, isSetup);
         }
         else if (info.Kind == CommandKind.Session)
         {
-            ExecuteSessionCommand(info, request.Arguments);
+            ExecuteSessionCommand(info, arguments);
         }
         else
         {
-            AddDataCommand(info, request, keys);
+            AddDataCommand(info, request, keys, database);
         }
     }
 
-    // Returns the error if the client may not send this command now, or null.
-    private string? CheckRequest(in RespRequest request, CommandInfo info)
+    // Returns the failure if the client may not send this command now, or null.
+    private Failure? CheckRequest(in RespRequest request, CommandInfo info)
     {
         if (!info.Takes(request.Arguments.Length))
         {
             return Errors.Arity(info.Name);
         }
 
-        if (_client.Rights == Rights.None && !IsAllowedBeforeAuthentication(info))
+        if (_client.Rights == Rights.None && !info.Has(CommandTraits.BeforeAuthentication))
         {
-            return "NOAUTH Authentication required.";
+            return Failure.Denied("NOAUTH Authentication required.");
         }
 
-        if (_client.Rights < Rights.Write && info.Writes)
+        if (_client.Rights < Rights.Write && info.MayWrite)
         {
-            return $"NOPERM this token has no permissions to run the '{info.Name}' command";
+            return Failure.Denied($"NOPERM this token has no permissions to run the '{info.Name}' command");
         }
 
-        if (IsResp2Subscriber && !IsAllowedWhileSubscribed(info))
+        if (IsResp2Subscriber && !info.Has(CommandTraits.WhileSubscribed))
         {
             return $"ERR Can't execute '{info.Name}': "
                 + "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
         }
 
-        if (info.Kind == CommandKind.Publish && CheckPublish(request.Arguments) is { } error)
+        if (
+            info.Kind == CommandKind.Publish
+            && PushCommands.CheckMessage(_client.AllowedKeyPrefix, request.Arguments) is { } failure
+        )
         {
-            return error;
+            return failure;
         }
 
-        if (_multi is not null && !IsAllowedInTransaction(info))
-        {
-            return "ERR Command not allowed inside a transaction";
-        }
-
-        return CheckSize(request, info);
-    }
-
-    private string? CheckPublish(byte[][] arguments)
-    {
-        byte[] channel = arguments[1];
-        byte[] message = arguments[2];
-        if (PushCommands.CheckChannel(_client, channel, isPattern: false) is { } error)
-        {
-            return error;
-        }
-
-        return message.Length > Command.MaxBytes ? "ERR a message may have at most 4 MiB" : null;
-    }
-
-    private string? CheckSize(in RespRequest request, CommandInfo info)
-    {
         // A transaction counts the keys of all its commands, and the watched keys.
-        int keyCount = info.CountKeys(request.Arguments);
-        if (_multi is not null)
+        int keyCount = info.Keys.CountIn(request.Arguments);
+        if (_multi is not null || info.Has(CommandTraits.Watches))
         {
-            keyCount += _watchedVersions.Count + _multi.KeyCount;
-        }
-        else if (info.Name == "watch")
-        {
-            keyCount += _watchedVersions.Count;
+            keyCount += _watchedVersions.Count + (_multi?.KeyCount ?? 0);
         }
 
         if (keyCount > Command.MaxKeys)
@@ -336,100 +482,60 @@ internal sealed class Session
             return $"ERR a command or a transaction may have at most {Command.MaxKeys} keys";
         }
 
-        if (_multi is not null && !EndsTransaction(info) && _multi.SizeBytes + request.SizeBytes > Command.MaxBytes)
+        if (_multi is null || info.Has(CommandTraits.ControlsTransaction))
+        {
+            return null;
+        }
+
+        return CheckPart(request, info, _multi);
+    }
+
+    // Returns the failure if the request may not join the open transaction, or null.
+    private Failure? CheckPart(in RespRequest request, CommandInfo info, Multi multi)
+    {
+        if (info.Kind is CommandKind.Alone or CommandKind.Listen || info.Has(CommandTraits.NotInTransaction))
+        {
+            return "ERR Command not allowed inside a transaction";
+        }
+
+        if (multi.SizeBytes + request.SizeBytes > Command.MaxBytes)
         {
             return "ERR a transaction may have at most 4 MiB";
         }
 
-        return null;
+        bool hasMemory = multi.IsAborted || _client.TryHoldCommands(HeldBytes + request.SizeBytes);
+        return hasMemory ? null : Failure.NoMemory;
     }
-
-    private static bool IsAllowedBeforeAuthentication(CommandInfo info) =>
-        info.Name is "auth" or "hello" or "quit" or "reset";
-
-    private static bool IsAllowedWhileSubscribed(CommandInfo info) =>
-        info.Name is "subscribe" or "psubscribe" or "unsubscribe" or "punsubscribe" or "ping" or "quit" or "reset";
-
-    private static bool IsAllowedInTransaction(CommandInfo info) =>
-        info.Kind is not (CommandKind.Alone or CommandKind.Publish or CommandKind.Listen)
-        && info.Name is not ("auth" or "hello" or "save" or "shutdown");
-
-    private static bool EndsTransaction(CommandInfo info) => info.Name is "exec" or "discard" or "reset" or "quit";
 
     // The approximate memory of a key. A character of a string takes two bytes.
     private static int SizeOfKey(string key) => Entry.OverheadBytes + (2 * key.Length);
 
-    // Returns false if the request would join the open transaction, and there is no memory for it.
-    private bool TryReserveForTransaction(CommandInfo info, in RespRequest request)
+    // Refuses a request that could not be read, or that names no command.
+    private void RefuseUnknown(in RespRequest request)
     {
-        bool joinsTransaction = _multi is { IsAborted: false } && !EndsTransaction(info);
-        return !joinsTransaction || _client.TryHoldCommands(HeldBytes + request.SizeBytes);
-    }
-
-    // Converts the keys of a command to their stored form, which has the prefix of the database. Returns the error, or
-    // null. If the access token does not allow a key, "keys" has only the refused key, for the audit log.
-    private string? ConvertKeys(CommandInfo info, byte[][] arguments, out string[] keys)
-    {
-        int count = info.CountKeys(arguments);
-        keys = count > 0 ? new string[count] : [];
-        int database = _multi?.Database ?? _serverCommands.Database;
-
-        // COPY can name another database for its second key.
-        int? destinationDatabase = null;
-        if (info.Name == "copy")
+        // If RespReader has skipped a setup command for lack of memory, the client library must send it again.
+        if (request.LacksMemory && request.Skipped?.IsSetupWith is not null)
         {
-            _ = KeyCommands.ReadCopyOptions(arguments, out destinationDatabase, out _); // the primary reports errors
-        }
-
-        int secondKeyDatabase = destinationDatabase ?? database;
-        for (int i = 0; i < keys.Length; i++)
-        {
-            int keyDatabase = i == 1 ? secondKeyDatabase : database;
-            string? key = Databases.ToStored(keyDatabase, arguments[info.PositionOfKey(i)]);
-            if (key is null)
-            {
-                keys = [];
-                return $"ERR the key is longer than {KeyRules.MaxBytes} bytes as it is stored, "
-                    + "with the prefix of its database and with escaped bytes";
-            }
-
-            if (!key.StartsWith(_client.AllowedKeyPrefix, StringComparison.Ordinal))
-            {
-                keys = [key];
-                return $"NOPERM this token is only for keys that begin with '{_client.AllowedKeyPrefix}', "
-                    + $"and this key is stored as '{key}'";
-            }
-
-            keys[i] = key;
-        }
-
-        return null;
-    }
-
-    private void Refuse(in RespRequest request, CommandInfo? info, string[] keys, string error)
-    {
-        // RespReader skips a command if there is no memory for it. If the skipped command is a setup command (see
-        // Step.IsSetup), the connection must close, so that the client library sends the command again. Other setup
-        // commands than these four are too short to be skipped.
-        bool isSkippedSetup = request.SkippedName is "SUBSCRIBE" or "PSUBSCRIBE" or "CLIENT" or "SCRIPT";
-        if (isSkippedSetup && Errors.IsTemporary(error))
-        {
-            OnSetupFailed(error);
+            OnSetupFailed(Failure.NoMemory);
             return;
         }
 
-        if (_multi is not null && info?.Name == "exec")
+        Refuse(request, info: null, keys: [], request.Error ?? Errors.UnknownCommand(request.Arguments));
+    }
+
+    private void Refuse(in RespRequest request, CommandInfo? info, string[] keys, Failure failure)
+    {
+        if (_multi is not null && ReferenceEquals(info, SessionCommands.Exec))
         {
-            error = $"EXECABORT Transaction discarded because of: {error}";
+            failure = $"EXECABORT Transaction discarded because of: {failure.Text}";
             EndTransactionAndWatch();
         }
 
-        byte[] reply = RespWriter.ErrorOf(error);
         _multi?.Abort();
-        AddReply(info, reply);
+        AddReply(RespWriter.ErrorOf(failure.Text));
         if (info is not null)
         {
-            _client.OnCommand(info, keys, reply);
+            _client.OnCommand(info, keys, failure);
         }
 
         if (request.ClosesIfRefused || LooksLikeHttp(request))
@@ -442,46 +548,57 @@ internal sealed class Session
     private static bool LooksLikeHttp(in RespRequest request) =>
         request.Arguments.Length > 0 && Call.Option(request.Arguments[0]) is "POST" or "HOST:";
 
-    private void AddPushCommand(CommandInfo info, RespRequest request)
+    // Adds a command that is not part of a run. No later command is checked before it has ended, so the state of the
+    // session stands still until then.
+    private void AddWork(CommandInfo info, in RespRequest request, bool isSetup)
     {
-        if (_pushCommands is null)
-        {
-            _pushCommands = new PushCommands(_backend, new Mailbox(_serverCommands.Id, _client), Replies);
-            _backend.Pushes.Add(_pushCommands.Mailbox);
-        }
+        int database = Server.Database;
+        bool flushesPrefix = info.Has(CommandTraits.Flushes) && !info.Has(CommandTraits.AllDatabases) && database > 0;
+        string[] auditedKeys = flushesPrefix ? [Databases.PrefixOf(database)] : [];
+        Command command = ToCommand(info, request.Arguments, auditedKeys, database);
 
-        PushCommands pushes = _pushCommands;
-        var step = new Step(info, Command: null, Reply: null, request.SizeBytes, info.Kind)
-        {
-            Work = () => pushes.ExecuteAsync(info.Name, request.Arguments),
-            IsSetup = info.Name != "pubsub",
-        };
-        _pipeline.Add(step);
+        // The confirmations of subscriptions are pushes, which CLIENT REPLY does not suppress.
+        bool isSilent = _isSilent && !info.Has(CommandTraits.WhileSubscribed);
+        _pipeline.Add(new Step(new WorkRoute(WorkAsync, isSetup), info, command, request.SizeBytes, isSilent));
         _waitsForPipeline = true;
+
+        Task<Failure?> WorkAsync() =>
+            info.ExecuteAsync is null ? SendAloneAsync(command) : info.ExecuteAsync(this, command.Arguments);
     }
 
-    private void AddScriptLoad(CommandInfo info, RespRequest request)
+    // Sends a setup command that the primary evaluates, such as SCRIPT LOAD, as a run of its own.
+    private async Task<Failure?> SendAloneAsync(Command command)
     {
-        var step = new Step(info, Command: null, Reply: null, request.SizeBytes, info.Kind)
+        RunOutcome outcome = await _runs.SendAsync([command], mayWrite: true);
+        if (outcome.Result is null)
         {
-            Work = () => _backend.Scripts.ExecuteAsync(request.Arguments, Replies),
-            IsSetup = true,
-        };
-        _pipeline.Add(step);
-        _waitsForPipeline = true;
+            return outcome.Failure;
+        }
+
+        if (outcome.Result.Replies[0] is not { } reply)
+        {
+            return Failure.Unknown("the reply was lost");
+        }
+
+        Failure? failure = Errors.TextOf(reply);
+        if (failure is null)
+        {
+            Replies.Raw(reply);
+        }
+
+        return failure;
     }
 
-    // Closes the connection after a temporary error, because a client library repeats its setup commands only when it
-    // reconnects. Also closes the connection at the limit of subscribers (Errors.MaxClients). The pipeline has no later
-    // command, because _waitsForPipeline is set for each setup command.
-    private void OnSetupFailed(string error)
+    // Closes the connection after a temporary failure, because a client library repeats its setup commands only when it
+    // reconnects. The pipeline has no later command, because _waitsForPipeline is set for each setup command.
+    private void OnSetupFailed(Failure failure)
     {
-        if (Errors.IsTemporary(error))
+        if (failure.IsTemporary)
         {
-            _client.OnSetupFailed(error);
-            Close();
+            _client.OnSetupFailed(failure.Text);
         }
-        else if (error == Errors.MaxClients)
+
+        if (failure.IsTemporary || failure.Kind == FailureKind.TooManyClients)
         {
             Close();
         }
@@ -506,74 +623,16 @@ internal sealed class Session
         return info is not null && info.Kind != CommandKind.Write;
     }
 
-    // Called for each command of a run. The command's step is still the first one in the pipeline.
-    private void OnRunCommandAnswered(Step step, byte[] reply)
+    private Command ToCommand(CommandInfo info, byte[][] arguments, string[] keys, int database)
     {
-        // AddTransaction lets no command follow an EXEC that selects a database. So if only one step is left, this step
-        // is that EXEC.
-        if (_databaseAfterExec is { } database && _pipeline.Count == 1)
-        {
-            if (HasTransactionRun(reply))
-            {
-                _serverCommands.Database = database;
-            }
-
-            _databaseAfterExec = null;
-        }
-
-        if (step.Kind is CommandKind.Write or CommandKind.Script)
-        {
-            _backend.Tracker.OnWritten(step.Command!);
-        }
-
-        // Tracks the keys again, because an earlier write of the same run may have just invalidated them.
-        TrackReadKeys(step.Command!);
-    }
-
-    // EXEC replies with an array if the transaction has run, and with a null array ("*-1") if a watched key has
-    // changed. The error ReplyLost also means that the transaction has run.
-    private static bool HasTransactionRun(ReadOnlySpan<byte> execReply)
-    {
-        bool isArray = execReply.StartsWith("*"u8) && !execReply.StartsWith("*-"u8);
-        return isArray || Errors.TextOf(execReply) == Errors.ReplyLost;
-    }
-
-    // Adds a command of the kind Alone, such as SCAN or FLUSHDB. Such a command makes its own calls to the cluster, and
-    // is not part of a run.
-    private void AddStandaloneCommand(CommandInfo info, RespRequest request)
-    {
-        int database = _serverCommands.Database;
-        byte[][] arguments = request.Arguments;
-        bool flushesPrefix = info.Name == "flushdb" && database > 0; // database 0 has no prefix for the audit log
-        var step = new Step(info, Command: null, Reply: null, request.SizeBytes, info.Kind)
-        {
-            AuditedKeys = flushesPrefix ? [Databases.PrefixOf(database)] : [],
-            Work = () => ExecuteStandaloneAsync(info.Name, arguments, database),
-        };
-        _pipeline.Add(step);
-    }
-
-    private Task<string?> ExecuteStandaloneAsync(string name, byte[][] arguments, int database)
-    {
-        if (Flush.IsFlushCommand(name, arguments))
-        {
-            return _pipeline.FlushAsync(database, name, arguments);
-        }
-
-        if (name == "script")
-        {
-            return _backend.Scripts.ExecuteAsync(arguments, Replies);
-        }
-
-        return new KeyScans(_backend, _client, database, Replies).ExecuteAsync(name, arguments);
+        ScriptScope? scope = info.Kind == CommandKind.Script ? new(database, _client.AllowedKeyPrefix) : null;
+        return info.ToCommand(arguments, keys, _knownReply.Protocol, scope);
     }
 
     // Adds a command that reads, writes or publishes: to the open transaction if there is one, or else to the pipeline.
-    private void AddDataCommand(CommandInfo info, in RespRequest request, string[] keys)
+    private void AddDataCommand(CommandInfo info, in RespRequest request, string[] keys, int database)
     {
-        byte[][] arguments = request.Arguments;
-        bool readsValues = info.ReadsValues || IsSetWithGet(info, arguments);
-        var command = new Command(arguments, keys, readsValues, _knownReply.Protocol);
+        Command command = ToCommand(info, request.Arguments, keys, database);
         int bytes = request.SizeBytes;
         foreach (string key in keys)
         {
@@ -582,193 +641,142 @@ internal sealed class Session
 
         if (_multi is null)
         {
-            _waitsForPipeline = info.Name == "watch";
             TrackReadKeys(command);
-
-            // A client that watches or tracks keys gets strong reads, even on the port for copies. WATCH and CLIENT
-            // TRACKING report only later changes, so the client would not notice a copy that is already stale.
-            bool isWatching = _watchedVersions.Count > 0;
-            bool isStrong = !_readsCopies || isWatching || IsTracking;
-            _pipeline.Add(new Step(info, command, Reply: null, bytes, info.Kind, isStrong));
+            Route route = info.Has(CommandTraits.Watches) ? BeginWatch(keys.Length) : RouteOf(info, keys.Length);
+            _pipeline.Add(new Step(route, info, command, bytes, _isSilent));
         }
-        else if (info.Name == "watch")
+        else if (info.Has(CommandTraits.Watches))
         {
-            AddReply(info, RespWriter.ErrorOf("ERR WATCH inside MULTI is not allowed"));
+            AddReply(RespWriter.ErrorOf("ERR WATCH inside MULTI is not allowed"));
         }
         else
         {
-            _multi.Add(command, bytes, info.Kind);
-            AddReply(info, QueuedReply);
+            _multi.Add(info, command, bytes);
+            AddReply(QueuedReply);
         }
     }
 
-    private static bool IsSetWithGet(CommandInfo info, byte[][] arguments)
+    private Route RouteOf(CommandInfo info, int keyCount)
     {
-        const int FirstOption = 3; // after SET, the key and the value
-        if (info.Name != "set" || arguments.Length <= FirstOption)
+        if (info.Kind == CommandKind.Publish)
         {
-            return false;
+            return PublishRoute.Instance;
         }
 
-        return arguments.Skip(FirstOption).Any(static option => Ascii.EqualsIgnoreCase(option, "GET"u8));
+        // A read has no keys if their number is invalid. The primary reports that error.
+        if (info.Kind != CommandKind.Read || keyCount is 0 or > MultiGetRequest.MaxKeys)
+        {
+            return RunRoute.Plain;
+        }
+
+        // A client that watches or tracks keys gets strong reads, even on the port for copies. WATCH and CLIENT
+        // TRACKING report only later changes, so the client would not notice a copy that is already stale.
+        bool isWatching = _watchedVersions.Count > 0;
+        return !_readsCopies || isWatching || IsTracking ? ReadRoute.Strong : ReadRoute.Copies;
+    }
+
+    // Returns the route of a WATCH. The watch counts as failed until the primary has sent the versions.
+    private RunRoute BeginWatch(int keyCount)
+    {
+        bool hasEarlierFailed = _hasWatchFailed;
+        _hasWatchFailed = true;
+        _waitsForPipeline = true;
+        return new RunRoute { OnEvaluated = OnWatched };
+
+        void OnWatched(RunResult result, byte[]? reply)
+        {
+            _hasWatchFailed = hasEarlierFailed || reply is not [(byte)'+', ..];
+
+            // No command follows WATCH in the pipeline, so its keys are the last ones of the run.
+            foreach ((string key, LogPosition version) in result.Versions.TakeLast(keyCount))
+            {
+                if (_watchedVersions.TryAdd(key, version))
+                {
+                    _watchedBytes += SizeOfKey(key);
+                }
+            }
+        }
     }
 
     // Executes a command of the kind Session. The reply waits in the pipeline behind the earlier commands.
     private void ExecuteSessionCommand(CommandInfo info, byte[][] arguments)
     {
-        if (info.Name == "exec" && _multi is { IsAborted: false })
+        if (_multi is not null && !info.Has(CommandTraits.ControlsTransaction))
         {
-            AddTransaction(info, _multi);
+            QueueSessionCommand(info, arguments, _multi);
             return;
         }
 
-        if (info.Name == "quit")
-        {
-            _knownReply.Ok();
-            Close();
-        }
-        else if (info.Name == "reset")
-        {
-            EndTransactionAndWatch();
-            StopListening();
-            _serverCommands.Execute(info.Name, arguments);
-        }
-        else if (_multi is null)
-        {
-            ExecuteOutsideTransaction(info, arguments);
-        }
-        else
-        {
-            ExecuteInsideTransaction(info, arguments, _multi);
-        }
-
+        Failure? failure = Execute(info, arguments);
         Replies.Protocol = _knownReply.Protocol; // HELLO or RESET may have changed it
-        _client.OnCommand(info, keys: [], _knownReply.Written.Span);
-        AddReply(info, _knownReply.Take());
-    }
 
-    private void ExecuteOutsideTransaction(CommandInfo info, byte[][] arguments)
-    {
-        switch (info.Name)
+        // An EXEC that has added its transaction to the pipeline has no reply yet.
+        if (_knownReply.Length > 0)
         {
-            case "exec" or "discard":
-                _knownReply.Error($"ERR {info.Name.ToUpperInvariant()} without MULTI");
-                break;
-            case "multi":
-                _multi = new Multi { Database = _serverCommands.Database };
-                _knownReply.Ok();
-                break;
-            case "unwatch":
-                EndTransactionAndWatch();
-                _knownReply.Ok();
-                break;
-            case "ping" when IsResp2Subscriber && arguments.Length <= 2:
-                _knownReply.Array(2);
-                _knownReply.Bulk("pong");
-                _knownReply.Bulk(arguments.Length == 2 ? arguments[1] : []);
-                break;
-            case "ping" when _backend.Store.HasLostPrimary && !IsSubscribed:
-                _knownReply.Error(Errors.LostPrimary);
-                break;
-            // The client gets its invalidations itself, without a redirect. That needs RESP3.
-            case "hello" when _pushCommands?.Tracking is { RedirectSessionId: 0 } && AsksForResp2(arguments):
-                _knownReply.Error("ERR RESP2 has no invalidations; send CLIENT TRACKING OFF first");
-                break;
-            default:
-                _serverCommands.Execute(info.Name, arguments);
-                break;
+            _client.OnCommand(info, keys: [], failure);
+            AddReply(_knownReply.Take());
         }
     }
 
-    private static bool AsksForResp2(byte[][] hello) => hello.Length > 1 && hello[1].AsSpan().SequenceEqual("2"u8);
-
-    private void ExecuteInsideTransaction(CommandInfo info, byte[][] arguments, Multi multi)
+    private Failure? Execute(CommandInfo info, byte[][] arguments)
     {
-        switch (info.Name)
+        Failure? failure = info.Execute!(this, arguments);
+        if (failure is not null)
         {
-            case "exec": // arrives here only if the transaction is aborted
-                _knownReply.Error("EXECABORT Transaction discarded because of previous errors.");
-                EndTransactionAndWatch();
-                break;
-            case "multi":
-                _knownReply.Error("ERR MULTI calls can not be nested");
-                break;
-            case "discard":
-                EndTransactionAndWatch();
-                _knownReply.Ok();
-                break;
-            default:
-                QueueServerCommand(info, arguments, multi);
-                break;
+            _knownReply.Error(failure.Text);
         }
+
+        return failure;
     }
 
     // Executes the command now, and stores its reply as a part of the transaction. A SELECT changes only
     // multi.Database. The session takes over that database after EXEC has run.
-    private void QueueServerCommand(CommandInfo info, byte[][] arguments, Multi multi)
+    private void QueueSessionCommand(CommandInfo info, byte[][] arguments, Multi multi)
     {
-        int sessionDatabase = _serverCommands.Database;
-        _serverCommands.Database = multi.Database;
-        _serverCommands.Execute(info.Name, arguments);
-        multi.Database = _serverCommands.Database;
-        _serverCommands.Database = sessionDatabase;
+        int sessionDatabase = Server.Database;
+        Server.Database = multi.Database;
+        Failure? failure = Execute(info, arguments);
+        multi.Database = Server.Database;
+        Server.Database = sessionDatabase;
 
         int bytes = _knownReply.Length + Entry.OverheadBytes;
-        multi.Add(InternalCommands.Literal(_knownReply.Take()), bytes, CommandKind.Session);
-        _knownReply.Raw(QueuedReply);
+        multi.Add(info, InternalCommands.Literal(_knownReply.Take()), bytes);
+        _client.OnCommand(info, keys: [], failure);
+        AddReply(QueuedReply);
     }
 
-    private void AddTransaction(CommandInfo exec, Multi multi)
+    private void AddTransaction(Multi multi)
     {
-        // If WATCH has failed, the versions of the watched keys are unknown, so the keys must count as changed. EXEC
-        // then replies with a null array.
-        if (_hasWatchFailed)
+        // The row of this EXEC has the kind and the traits of its parts.
+        CommandInfo exec = SessionCommands.Exec with { Kind = multi.Kind, Traits = multi.Traits };
+        Command command = exec.ToCommand(["EXEC"u8.ToArray()], [.. _watchedVersions.Keys], _knownReply.Protocol) with
         {
-            _knownReply.NullArray();
-            AddReply(exec, _knownReply.Take());
+            Parts = [.. multi.Parts],
+            Versions = [.. _watchedVersions.Values],
+        };
+        RunRoute route = RunRoute.Plain;
+        if (multi.Database != Server.Database)
+        {
+            route = new RunRoute { OnEvaluated = SelectIfDone };
+            _waitsForPipeline = true;
         }
-        else
+
+        TrackReadKeys(command);
+        int bytes = multi.SizeBytes + _watchedBytes + Entry.OverheadBytes;
+        _pipeline.Add(new Step(route, exec, command, bytes, _isSilent));
+
+        // EXEC replies with an array if the transaction has run, and with a null array ("*-1") if a watched key has
+        // changed. A lost reply also means that the transaction has run.
+        void SelectIfDone(RunResult result, byte[]? reply)
         {
-            var command = new Command(
-                ["EXEC"u8.ToArray()],
-                Keys: [.. _watchedVersions.Keys],
-                ReadsValues: false,
-                _knownReply.Protocol,
-                Parts: [.. multi.Parts],
-                Versions: [.. _watchedVersions.Values]
-            );
-            TrackReadKeys(command);
-            int bytes = multi.SizeBytes + _watchedBytes + Entry.OverheadBytes;
-            _pipeline.Add(new Step(exec, command, Reply: null, bytes, multi.Kind));
-            if (multi.Database != _serverCommands.Database)
+            if (reply is null or [(byte)'*', not (byte)'-', ..])
             {
-                _databaseAfterExec = multi.Database;
-                _waitsForPipeline = true;
-            }
-        }
-
-        EndTransactionAndWatch();
-    }
-
-    private void AddReply(CommandInfo? info, byte[] reply) =>
-        _pipeline.Add(new Step(info, Command: null, reply, reply.Length + Command.ArgumentOverheadBytes));
-
-    private void OnWatched(IEnumerable<KeyVersion>? versions)
-    {
-        if (versions is null)
-        {
-            _hasWatchFailed = true;
-            return;
-        }
-
-        foreach ((string key, LogPosition version) in versions)
-        {
-            if (_watchedVersions.TryAdd(key, version))
-            {
-                _watchedBytes += SizeOfKey(key);
+                Server.Database = multi.Database;
             }
         }
     }
+
+    private void AddReply(byte[] reply) => _pipeline.Add(Step.Known(reply, _isSilent));
 
     private void EndTransactionAndWatch()
     {
@@ -801,9 +809,12 @@ internal sealed class Session
         // Decides where the transaction runs. Even a transaction that only reads runs at the primary.
         public CommandKind Kind { get; private set; } = CommandKind.ReadAtPrimary;
 
+        // Each transaction is slow, because it can have thousands of parts.
+        public CommandTraits Traits { get; private set; } = CommandTraits.Slow;
+
         public bool IsAborted { get; private set; }
 
-        public void Add(Command part, int bytes, CommandKind kind)
+        public void Add(CommandInfo info, Command part, int bytes)
         {
             if (IsAborted)
             {
@@ -813,14 +824,15 @@ internal sealed class Session
             Parts.Add(part);
             SizeBytes += bytes;
             KeyCount += part.Keys.Length;
+            Traits |= info.Traits & CommandTraits.Removes;
 
             // A transaction with a script runs like a script. A transaction with a write and without a script runs like
             // a write.
-            if (kind == CommandKind.Script)
+            if (info.Kind == CommandKind.Script)
             {
                 Kind = CommandKind.Script;
             }
-            else if (kind == CommandKind.Write && Kind != CommandKind.Script)
+            else if (info.MayWrite && Kind != CommandKind.Script)
             {
                 Kind = CommandKind.Write;
             }
