@@ -273,7 +273,7 @@ public sealed class CollectionTests
             Assert.StartsWith("-OOM ", reply, StringComparison.Ordinal)
         );
         Assert.DoesNotContain(await client.SendAsync(Draining.Split('|')), static reply => reply[0] == '-');
-        Assert.Equal(["[d]", "[b 2]", ":0"], await client.SendAsync("LRANGE l 0 -1", "HGETALL h", "EXISTS s k"));
+        Assert.Equal(["[e]", "[b 2]", ":0"], await client.SendAsync("LRANGE l 0 -1", "HGETALL h", "EXISTS s k"));
     }
 
     [Theory]
@@ -313,10 +313,10 @@ public sealed class CollectionTests
     }
 
     [Theory]
-    [InlineData("list", "LRANGE KEY 0 -1")]
-    [InlineData("hash", "HKEYS KEY")]
-    [InlineData("set", "SMEMBERS KEY")]
-    [InlineData("zset", "ZRANGE KEY 0 -1")]
+    [InlineData("list", "LRANGE # 0 -1")]
+    [InlineData("hash", "HKEYS #")]
+    [InlineData("set", "SMEMBERS #")]
+    [InlineData("zset", "ZRANGE # 0 -1")]
     public async Task A_renamed_collection_keeps_its_pages_and_a_copy_has_its_own(string type, string read)
     {
         await using TestServer server = await TestServer.StartAsync(pageBytes: SmallPageBytes);
@@ -338,7 +338,7 @@ public sealed class CollectionTests
         Assert.Equal(["renamed"], await server.KeysAsync());
 
         async Task<string[]> ReadAsync(string key) =>
-            [.. ElementsOf(await client.AskAsync(read.Replace("KEY", key, StringComparison.Ordinal))).Order()];
+            [.. ElementsOf(await client.AskAsync(read.Replace("#", key, StringComparison.Ordinal))).Order()];
     }
 
     [Fact]
