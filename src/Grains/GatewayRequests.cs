@@ -261,6 +261,5 @@ internal sealed class GatewayRequests(int maxValueBytes)
     }
 
     private static bool IsValidIdempotencyToken(IdempotencyToken token) =>
-        InternalKeys.IsWellFormedIdempotencyRecord(token.Key)
-        && token.Fingerprint is { Length: FingerprintBytes };
+        InternalKeys.IsWellFormedIdempotencyRecord(token.Key) && token.Fingerprint is { Length: FingerprintBytes };
 }

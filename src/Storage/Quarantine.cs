@@ -256,7 +256,10 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
                 return;
             }
 
-            string keyAsJson = JsonSerializer.Serialize(InternalKeys.NameOf(version.Key), QuarantineJson.Default.String);
+            string keyAsJson = JsonSerializer.Serialize(
+                InternalKeys.NameOf(version.Key),
+                QuarantineJson.Default.String
+            );
             file.WriteLine(keyAsJson);
             missingCount++;
             if (firstMissingKeys.Count < RepairAttempt.MaxNamed)

@@ -1,9 +1,11 @@
 using System.Collections.Concurrent;
+using System.Net;
 using System.Text.RegularExpressions;
 using Deque.AxeCore.Commons;
 using Deque.AxeCore.Playwright;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
 using Microsoft.Playwright;
 
 namespace Diststore.EndToEnd.Tests;
@@ -65,13 +67,33 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         await machine.Api.PutUntilDoneAsync("hash", "first", machine.Cluster.Tails);
         IPage page = await machine.OpenAsync("");
         await page.EvaluateAsync(
-            "fetch('/v1/kv/hash', { method: 'PUT', body: '\\0\\0\\0\\x04name\\0\\0\\0\\x03Ann', "
+            "fetch('/v1/kv/hash', { method: 'PUT', body: '\\0\\0\\0\\x01\\x08hashname\\x03Ann', "
                 + "headers: { 'Content-Type': 'application/vnd.diststore.hash' } })"
         );
 
         await page.EvaluateAsync("location.hash = '#/keys?key=hash'");
 
         await page.GetByText("\"name\": \"Ann\"").WaitForAsync();
+        Assert.Equal(0, await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).CountAsync());
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "long")]
+    public async Task A_paged_key_is_shown_with_its_type_and_length()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        using Wire wire = await Wire.ConnectAsync(machine.RedisPort, machine.Cluster.Running.Last().Address);
+        await wire.AskAsync($"RPUSH jobs {string.Join(' ', Enumerable.Range(0, 2000))}");
+
+        IPage page = await machine.OpenAsync("keys?key=jobs");
+
+        foreach (string region in new[] { "Keys", "Value" })
+        {
+            await page.GetByRole(AriaRole.Region, new() { Name = region })
+                .GetByText("list, 2,000 elements")
+                .WaitForAsync();
+        }
+
         Assert.Equal(0, await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).CountAsync());
         await page.CloseAsync();
     }
@@ -251,6 +273,8 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
 
         internal ProcessCluster Cluster => _cluster!;
 
+        internal int RedisPort { get; } = Ports.Free(1, [IPAddress.Any])[0];
+
         internal HttpApi Api => Cluster.Running.Last().Http;
 
         /// <inheritdoc/>
@@ -258,7 +282,8 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         {
             if (Browser.Missing is null)
             {
-                _cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
+                var shape = new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={RedisPort}"] };
+                _cluster = await ProcessCluster.StartAsync(shape);
                 await Api.PutUntilDoneAsync("first", "1", _cluster.Tails);
                 _browser = await Browser.StartAsync();
             }

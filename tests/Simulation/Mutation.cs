@@ -83,6 +83,9 @@ internal static class Mutation
             "LateAttemptDoneAgain" => () => new SimCluster(seed).RunLongPauses(TimeSpan.FromSeconds(20)),
             "RepairAlwaysComplete" => () => new SimCluster(seed).RunDamagingSameKeys(),
             "RepairTakesAnyVersion" => () => new SimCluster(seed).RunDamagingDisks(),
+            "DigestIgnoresPages" => () => new SimCluster(seed).RunCorruptingDisks(both: false, hitsPages: true),
+            "PagePurgedAsRecord" or "RoleNotCheckedAfterThread" or "FailedPartNotUndone" => () =>
+                new SimCluster(seed).RunCollections(TimeSpan.FromSeconds(20)),
             _ when name.StartsWith("Commands", StringComparison.Ordinal) => () =>
                 new SimCluster(seed).RunCommands(TimeSpan.FromSeconds(20)),
             _ when name.StartsWith("Voters", StringComparison.Ordinal) => () =>

@@ -131,6 +131,11 @@ public sealed class ProtocolTests
     public void Masters_with_damaged_disks_repair_each_other(int from, int to) => Parallel.For(from, to, static seed =>
         {
             var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
+            if (seed % 4 == 0)
+            {
+                cluster.CollectionClients.Start(0);
+            }
+
             cluster.RunDamagingDisks();
             Assert.True(cluster.Damages > 0);
         });
@@ -156,6 +161,34 @@ public sealed class ProtocolTests
                 $"seed {seed}: {clients.Runs} runs, {clients.Transactions}"
             );
         });
+
+    [Theory]
+    [MemberData(nameof(SeedRanges))]
+    public void Collections_keep_their_elements_and_leave_no_pages(int from, int to)
+    {
+        var runs = new ConcurrentBag<SimCluster>();
+        Parallel.For(from, to, seed =>
+        {
+            var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
+            cluster.RunCollections(FaultDuration);
+            runs.Add(cluster);
+        });
+
+        // An idle simulation must not pass.
+        AssertMean(5, "paged collections", static run => run.Trees.Paged);
+        AssertMean(2, "dropped trees", static run => run.Trees.Dropped);
+        AssertMean(1, "cut subtrees", static run => run.Trees.Cut);
+        AssertMean(0, "cleaned indexes", static run => run.Trees.Indexes);
+        AssertMean(30, "popped jobs", static run => run.CollectionClients.PoppedJobs);
+        AssertMean(3, "scripts", static run => run.CollectionClients.Scripts);
+        AssertMean(2, "failed transactions", static run => run.CollectionClients.FailedTransactions);
+
+        void AssertMean(double minimum, string activity, Func<SimCluster, int> count)
+        {
+            double mean = runs.Average(count);
+            Assert.True(mean > minimum, $"the mean number of {activity} is {mean}, expected more than {minimum}");
+        }
+    }
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
@@ -221,7 +254,7 @@ public sealed class ProtocolTests
     {
         for (int seed = from; seed < to; seed++)
         {
-            new SimCluster(seed).RunCorruptingDisks(both: seed % 4 == 3);
+            new SimCluster(seed).RunCorruptingDisks(both: seed % 4 == 3, hitsPages: seed % 4 == 1);
         }
     }
 

@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Replication.Secondary;
 
@@ -12,8 +13,19 @@ internal sealed partial class SimCluster
     /// Corrupts the data of one master, which must then sync from the other one. Or corrupts that of both, which must
     /// then keep what they have.
     /// </summary>
-    public void RunCorruptingDisks(bool both)
+    /// <param name="both">True to corrupt both masters.</param>
+    /// <param name="hitsPages">True to corrupt only pages of collections; false for only users' keys.</param>
+    public void RunCorruptingDisks(bool both, bool hitsPages = false)
     {
+        if (hitsPages)
+        {
+            // The clients end before the corruption, because a command that meets a damaged page fails.
+            CollectionClients.Start(0);
+            CollectionClients.Start(1);
+            RunFor(Settling);
+            CollectionClients.IsStopped = true;
+        }
+
         Clients.Start(0);
         Clients.Start(1);
         RunFor(Settling);
@@ -23,7 +35,7 @@ internal sealed partial class SimCluster
         int[] generations = [.. masters.Select(static node => node.StoreGeneration)];
         foreach (SimNode node in corrupted)
         {
-            node.CorruptDisk();
+            node.CorruptDisk(key => hitsPages ? InternalKeys.IsPage(key) : !InternalKeys.IsInternal(key));
         }
 
         RunFor(TimeSpan.FromSeconds(_pump.Random.Next(5)));
@@ -50,6 +62,10 @@ internal sealed partial class SimCluster
             _pump.Require(masters.Length == 2, $"the corrupted store did not sync again; {context}");
             CheckDigests(masters, context);
             Clients.Keys.ToList().ForEach(key => CheckNotLost(key, Stored(masters[0], key), context));
+            if (hitsPages)
+            {
+                CheckCollections();
+            }
         }
     }
 

@@ -46,7 +46,7 @@ internal sealed partial class SimCluster
         LocalMaxBytes = LocalMaxBytes,
         IdempotencyRetention = SimBank.Retention,
         ShortIdempotencyRetention = SimBank.ShortRetention,
-        Commands = CommandEvaluator.Instance,
+        Commands = new CommandEvaluator(SimCollectionClients.PageBytes),
     };
 
     private readonly ILogger _log;
@@ -81,6 +81,7 @@ internal sealed partial class SimCluster
         LocalClients = new SimLocalClients(_pump, Nodes);
         Bank = new SimBank(_pump, Nodes, _history);
         RedisClients = new SimRedisClients(_pump, Nodes, _history);
+        CollectionClients = new SimCollectionClients(_pump, Nodes, RedisClients);
 
         // Watch all keys, the expiring ones, and the others without their values.
         ChangeFilter[] filters = [default, SimClients.ExpiringKeys, SimClients.LastingKeys with { OmitsValues = true }];
@@ -125,6 +126,8 @@ internal sealed partial class SimCluster
     public SimBank Bank { get; }
 
     public SimRedisClients RedisClients { get; }
+
+    public SimCollectionClients CollectionClients { get; }
 
     public SimViewStorage Storage { get; }
 
@@ -247,11 +250,16 @@ internal sealed partial class SimCluster
         LocalClients.IsStopped = true;
         Bank.IsStopped = true;
         RedisClients.IsStopped = true;
+        CollectionClients.IsStopped = true;
         _pump.RunUntil(faultDuration + Recovery + Settling);
         CheckRecovered(faultDuration);
         var checks = new SimChecks(_pump, _applied, _history, _timeline);
         checks.Run();
         ExpiryChecks = checks.ExpiryChecks;
+        if (CollectionClients.IsStarted)
+        {
+            CheckCollections();
+        }
     }
 
     /// <summary>Does the same with clients of the Redis protocol, and little other load.</summary>

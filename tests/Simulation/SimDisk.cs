@@ -32,12 +32,11 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
     /// Loses the writes of a part of the log, so that earlier ones are back, or changes their values. The state
     /// remains, as after a hole in the log of a real engine.
     /// </summary>
-    public void Corrupt()
+    /// <param name="mayHit">Selects the keys that may be lost or changed.</param>
+    public void Corrupt(Func<string, bool> mayHit)
     {
         SimBackup before = SimBackup.Of(Content, pump.Random);
-        Entry hit = pump.Pick([
-            .. before.Entries.Where(static entry => !entry.IsTombstone && !InternalKeys.IsInternal(entry.Key)),
-        ]);
+        Entry hit = pump.Pick([.. before.Entries.Where(entry => !entry.IsTombstone && mayHit(entry.Key))]);
         long from = hit.Version.Sequence - pump.Random.Next(20);
         bool loses = pump.Random.Next(2) == 0;
         IEnumerable<Entry> after = before
@@ -46,7 +45,7 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
                 bool isSpared =
                     entry.Version.Sequence < from
                     || entry.Version.Sequence > hit.Version.Sequence
-                    || InternalKeys.IsInternal(entry.Key);
+                    || !mayHit(entry.Key);
                 if (isSpared)
                 {
                     return entry;
@@ -192,6 +191,9 @@ internal sealed class AppliedLog(bool versionsAreUnique)
     /// sequences.
     /// </summary>
     public bool CanLoseWrites { get; set; }
+
+    /// <summary>The keys that were written or asked for.</summary>
+    public IEnumerable<string> Keys => _byKey.Keys;
 
     public void Record(Guid history, Batch batch)
     {

@@ -84,6 +84,7 @@ internal sealed class SimNode(
             settings with
             {
                 Name = Name,
+                CommandThread = new SimCommandThread(Pump, _clock),
             },
             _store,
             new SimTransport(network, this, registries),
@@ -151,7 +152,7 @@ internal sealed class SimNode(
     public bool HasRolledBack { get; private set; }
 
     /// <summary>Loses or changes a part of the data, without an error. Only a scrub can find that.</summary>
-    public void CorruptDisk() => _disk!.Corrupt();
+    public void CorruptDisk(Func<string, bool> mayHit) => _disk!.Corrupt(mayHit);
 
     /// <summary>
     /// Damages the disk, so that it cannot be read as a whole. The next process finds that, keeps it, and starts with

@@ -102,23 +102,13 @@ internal sealed class SimQuarantine(Pump pump, AppliedLog applied)
 
     private static StoreState CountOf(List<Entry> entries)
     {
-        Entry[] live = [.. entries.Where(static entry => !entry.IsTombstone && !InternalKeys.IsInternal(entry.Key))];
-        return StoreState.Empty with
+        var counts = new EntryCounts();
+        foreach (Entry entry in entries.Where(static entry => !entry.IsTombstone))
         {
-            Entries = live.Length,
-            Digest = live.Aggregate(0L, static (sum, entry) =>
-                unchecked(sum + EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry))
-            ),
-            Idempotency = new IdempotencyRange(
-                entries.Count(static entry => InternalKeys.IsIdempotencyRecord(entry.Key)),
-                0,
-                0
-            ),
-            ShortIdempotency = new IdempotencyRange(
-                entries.Count(static entry => InternalKeys.IsShortIdempotencyRecord(entry.Key)),
-                0,
-                0
-            ),
-        };
+            byte[] key = Encoding.UTF8.GetBytes(entry.Key);
+            counts.Add(entry.Key, sign: 1, key.Length + entry.Value!.Length, EntryHash.Of(key, entry));
+        }
+
+        return counts.ApplyTo(StoreState.Empty, StoreState.Empty);
     }
 }

@@ -17,6 +17,9 @@ namespace Diststore.Simulation;
 /// </summary>
 internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, History history)
 {
+    /// <summary>The usual limit for the length of a value, in bytes.</summary>
+    public const int MaxValueBytes = 1 << 20;
+
     private const int MaxAmount = 9999;
     private const int MaxPauseMilliseconds = 300;
     private const int MaxSessionsAtOnce = 3;
@@ -47,10 +50,13 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
                     continue;
                 }
 
-                var backend = new Backend(pump.Pick(candidates).Node!, clock, pump.Random, NullLogger.Instance)
-                {
-                    MaxValueBytes = 1 << 20,
-                };
+                var backend = new Backend(
+                    pump.Pick(candidates).Node!,
+                    clock,
+                    pump.Random,
+                    NullLogger.Instance,
+                    MaxValueBytes
+                );
 
                 // Concurrent sessions of one process share requests.
                 int sessions = pump.Random.Next(1, MaxSessionsAtOnce + 1);
@@ -64,10 +70,10 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     }
 
     /// <summary>Sends commands on a new connection. Call it on the scheduler of a client.</summary>
-    public Task<string[]> SendOnceAsync(Node node, string[] commands)
+    public Task<string[]> SendOnceAsync(Node node, string[] commands, int maxValueBytes = MaxValueBytes)
     {
         var clock = new SimClock(pump, (SimScheduler)TaskScheduler.Current, 1, TimeSpan.Zero);
-        var backend = new Backend(node, clock, pump.Random, NullLogger.Instance) { MaxValueBytes = 1 << 20 };
+        var backend = new Backend(node, clock, pump.Random, NullLogger.Instance, maxValueBytes);
         return SendAsync(new Session(backend, new Client(), readsCopies: false), commands);
     }
 
@@ -257,7 +263,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
         public bool TryBecomeSubscriber() => false;
 
-        public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded) { }
+        public void OnCommand(CommandInfo info, string[] keys, Failure? failure, bool isForwarded) { }
 
         public void OnSetupFailed(string error) => throw new InvalidOperationException(error);
 

@@ -113,6 +113,12 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
 
     public ValueTask<Entry?> ReadAsync(string key) => disk.Content.ReadAsync(key);
 
+    public Entry? Read(string key) => disk.Content.Read(key);
+
+    // Few heads, so that the deletion of a tree needs several steps.
+    public HeadPage ScanHeads(HeadScan scan) =>
+        disk.Content.ScanHeads(scan with { MaxBytes = Math.Min(scan.MaxBytes, 4 * PageBytes) });
+
     public bool TryRead(string key, out Entry? entry) => disk.Content.TryRead(key, out entry);
 
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>

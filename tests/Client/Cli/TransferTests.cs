@@ -92,7 +92,13 @@ public sealed class TransferTests : IAsyncLifetime
     {
         string root = PagedValues.MediaTypeOf("list", length: 9000, treeId: "1.2.1");
         _from.Store.Change(new Entry("jobs", Value: [], root, new LogPosition(1, 1)));
-        string[][] reads = [["export", Export], ["export"], ["get", "jobs"], ["watch", "--since", "0", "--once", "--values"]];
+        string[][] reads =
+        [
+            ["export", Export],
+            ["export"],
+            ["get", "jobs"],
+            ["watch", "--since", "0", "--once", "--values"],
+        ];
         foreach (string[] arguments in reads)
         {
             CliRun run = await CliRun.OfAsync(_from, arguments);

@@ -48,14 +48,21 @@ public abstract partial class StoreContract
     {
         string page = InternalKeys.PagesOf("1.1.1") + "0/0";
         string[] others = [InternalKeys.DueRow("1.1.1"), InternalKeys.ScriptPrefix + "a"];
-        Batch batch = await WriteAsync(Store, 1, Put(page, "page"), Put(others[0], "1"), Put(others[1], "2"), Memory(1));
+        Batch batch = await WriteAsync(
+            Store,
+            1,
+            Put(page, "page"),
+            Put(others[0], "1"),
+            Put(others[1], "2"),
+            Memory(1)
+        );
         Store = await ReopenTrackedAsync(Store);
 
         Assert.Equal((0, page.Length + 4), (Store.State.Entries, Store.State.LiveBytes));
         Assert.Equal(
-            batch.Entries[..3].Aggregate(0L, static (sum, entry) =>
-                sum + EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry)
-            ),
+            batch
+                .Entries[..3]
+                .Aggregate(0L, static (sum, entry) => sum + EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry)),
             Store.State.Digest
         );
         Assert.Null((await ScrubAsync(Store)).Difference);
@@ -89,7 +96,10 @@ public abstract partial class StoreContract
     [Fact]
     public async Task Pages_of_any_length_and_due_rows_outlive_a_purge()
     {
-        string[] pages = [.. Enumerable.Range(0, 70).Select(static i => InternalKeys.PagesOf("1") + new string('a', i))];
+        string[] pages =
+        [
+            .. Enumerable.Range(0, 70).Select(static i => InternalKeys.PagesOf("1") + new string('a', i)),
+        ];
         string dueRow = InternalKeys.DueRow("1");
         await WriteAsync(Store, 1, [.. pages.Select(static page => Put(page, "1")), Memory(1), ShortMemory(1)]);
         await ApplyAsync(Mortal(dueRow, seconds: 0));

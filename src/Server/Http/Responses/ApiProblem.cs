@@ -140,8 +140,8 @@ internal sealed record ApiProblem(
         );
 
     /// <summary>
-    /// Returns the error for a read of a key's value if the key is paged; otherwise null. The stored value of such a key
-    /// is empty, and must never be shown.
+    /// Returns the error for a read of a key's value if the key is paged; otherwise null. The stored value of such a
+    /// key is empty, and must never be shown.
     /// </summary>
     public static ApiProblem? IfPaged(string key, string? mediaType)
     {

@@ -1,0 +1,27 @@
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Simulation;
+
+/// <summary>
+/// Evaluates a batch on the node's scheduler, with random delays before and after it. Meanwhile the view and the store
+/// can change, as they can while a real thread works.
+/// </summary>
+internal sealed class SimCommandThread(Pump pump, TimeProvider time) : ICommandThread
+{
+    private const double LongDelays = 0.01;
+    private const int MaxLongDelayMilliseconds = 400;
+    private const int MaxShortDelayMilliseconds = 3;
+
+    public async Task RunAsync(Action evaluate, CommandClock clock)
+    {
+        await DelayAsync();
+        evaluate();
+        await DelayAsync();
+    }
+
+    private Task DelayAsync()
+    {
+        int max = pump.Random.NextDouble() < LongDelays ? MaxLongDelayMilliseconds : MaxShortDelayMilliseconds;
+        return Task.Delay(TimeSpan.FromMilliseconds(pump.Random.Next(max)), time);
+    }
+}
