@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
@@ -163,9 +164,32 @@ public sealed class BatchTests
         var stuck = new TaskCompletionSource<string>();
         var thread = new CommandThread(TimeProvider.System, reason => stuck.TrySetResult(reason));
 
-        await thread.RunAsync(() => stuck.Task.Wait(Eventually.Timeout), new CommandClock(_time));
+        await thread.RunAsync(Spin, new CommandClock(_time));
 
         Assert.True(stuck.Task.IsCompleted);
+
+        void Spin()
+        {
+            long began = Stopwatch.GetTimestamp();
+            while (!stuck.Task.IsCompleted && Stopwatch.GetElapsedTime(began) < Eventually.Timeout) { }
+        }
+    }
+
+    [Fact]
+    public void The_time_in_which_the_thread_does_not_run_does_not_count()
+    {
+        TimeSpan processorTime = TimeSpan.Zero;
+        var clock = new CommandClock(_time) { ProcessorTime = () => processorTime };
+        clock.Restart();
+
+        for (int i = 0; i < 11; i++)
+        {
+            _time.Advance(TimeSpan.FromMilliseconds(300));
+            processorTime += TimeSpan.FromMilliseconds(1);
+            clock.Read();
+        }
+
+        Assert.Equal(TimeSpan.FromMilliseconds(10), clock.Read());
     }
 
     private static string PushOfMany(string key) => $"RPUSH {key} {string.Join(' ', Enumerable.Range(0, 200))}";

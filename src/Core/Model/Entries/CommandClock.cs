@@ -2,16 +2,27 @@ namespace Diststore.Core.Model.Entries;
 
 /// <summary>
 /// Measures the time of the command that is evaluated. Waits for the disk do not count. Neither does the longest time
-/// between two readings, because that may have been a pause of the whole process. One thread at a time, except for
+/// between two readings, because that may have been a garbage collection. One thread at a time, except for
 /// <see cref="Progress"/> and <see cref="IsWaitingForDisk"/>.
 /// </summary>
 public sealed class CommandClock(TimeProvider time)
 {
+    // Reading the processor time is a system call, so it happens only this often.
+    private static readonly TimeSpan CorrectionPeriod = TimeSpan.FromMilliseconds(2);
+
     private long _readAt; // the timestamp of the last reading
-    private long _counted; // in the units of timestamps
-    private long _longestGap;
+    private TimeSpan _counted;
+    private TimeSpan _longestGap;
+    private TimeSpan _correctedAt; // the value of _counted after the last correction
+    private TimeSpan _processorTimeAtCorrection;
     private volatile int _progress;
     private volatile bool _isWaitingForDisk;
+
+    /// <summary>
+    /// Returns the processor time of the evaluating thread. If set, the time in which the thread does not run is left
+    /// out. Otherwise a busy machine would stop harmless scripts, and some clients would then drop their jobs.
+    /// </summary>
+    public Func<TimeSpan>? ProcessorTime { get; set; }
 
     /// <summary>A number that changes with each reading. If it stands still, the evaluation is stuck.</summary>
     public int Progress => _progress;
@@ -26,20 +37,31 @@ public sealed class CommandClock(TimeProvider time)
     public TimeSpan Read()
     {
         long now = time.GetTimestamp();
-        long gap = now - _readAt;
+        TimeSpan gap = time.GetElapsedTime(_readAt, now);
         _readAt = now;
-        _counted += gap;
-        _longestGap = Math.Max(_longestGap, gap);
         _progress++;
-        return time.GetElapsedTime(_longestGap, _counted);
+        if (ProcessorTime is not null && _counted + gap - _correctedAt > CorrectionPeriod)
+        {
+            TimeSpan processorTime = ProcessorTime();
+            TimeSpan maxGap = _correctedAt + (processorTime - _processorTimeAtCorrection) - _counted;
+            gap = TimeSpan.FromTicks(Math.Clamp(maxGap.Ticks, 0, gap.Ticks));
+            _correctedAt = _counted + gap;
+            _processorTimeAtCorrection = processorTime;
+        }
+
+        _counted += gap;
+        _longestGap = gap > _longestGap ? gap : _longestGap;
+        return _counted - _longestGap;
     }
 
     /// <summary>Begins the time of the next command.</summary>
     internal void Restart()
     {
         _readAt = time.GetTimestamp();
-        _counted = 0;
-        _longestGap = 0;
+        _counted = TimeSpan.Zero;
+        _longestGap = TimeSpan.Zero;
+        _correctedAt = TimeSpan.Zero;
+        _processorTimeAtCorrection = ProcessorTime?.Invoke() ?? TimeSpan.Zero;
         ScriptTime = TimeSpan.Zero;
     }
 

@@ -42,7 +42,8 @@ internal sealed class WriteLoop(
     private Task _readingAhead = Task.CompletedTask;
     private TimeSpan _evaluationTime; // time spent on evaluating writes since the loop last waited
 
-    // After a slow write has delayed other writes, slow writes pause for as long. So they get at most half of the time.
+    // After an evaluation has delayed other writes, slow writes pause for as long. So they get at most half of the time.
+    private bool _areSlowWritesPaused; // at the time when the current batch was taken
     private long _slowPauseBeganAt;
     private TimeSpan _slowPause;
 
@@ -186,13 +187,13 @@ internal sealed class WriteLoop(
         while (!primary.HasEnded)
         {
             TimeSpan slowPauseLeft = _slowPause - context.Time.GetElapsedTime(_slowPauseBeganAt);
-            bool takesSlowWrite = _slowPause == TimeSpan.Zero || slowPauseLeft < EvaluationPause;
+            _areSlowWritesPaused = _slowPause > TimeSpan.Zero && slowPauseLeft >= EvaluationPause;
             if (!primary.MayOrderWrites || _queue.IsEmpty)
             {
                 _evaluationTime = TimeSpan.Zero;
                 await _changed.WaitAsync();
             }
-            else if (!takesSlowWrite && !_queue.HasQuickWrites)
+            else if (_areSlowWritesPaused && !_queue.HasQuickWrites)
             {
                 await _changed.WaitAsync(slowPauseLeft, context.Time, context.Stopping);
             }
@@ -203,7 +204,7 @@ internal sealed class WriteLoop(
             }
             else
             {
-                List<WaitingWrite> writes = TakeBatchAndRefuseAbandoned(takesSlowWrite);
+                List<WaitingWrite> writes = TakeBatchAndRefuseAbandoned();
                 if (writes.Count > 0)
                 {
                     await WriteBatchAsync(writes);
@@ -225,9 +226,9 @@ internal sealed class WriteLoop(
 
     // Takes the writes of the next batch from the queue. Refuses and omits those whose sender no longer waits for the
     // reply. Otherwise the writes of clients that have left could occupy the primary for minutes.
-    private List<WaitingWrite> TakeBatchAndRefuseAbandoned(bool takesSlowWrite)
+    private List<WaitingWrite> TakeBatchAndRefuseAbandoned()
     {
-        List<WaitingWrite> writes = _queue.TakeBatch(takesSlowWrite);
+        List<WaitingWrite> writes = _queue.TakeBatch(takesSlowWrite: !_areSlowWritesPaused);
         long now = context.Time.GetTimestamp();
         foreach (WaitingWrite write in writes)
         {
@@ -369,9 +370,10 @@ internal sealed class WriteLoop(
     private bool IsCurrent(EvaluatedBatch evaluated) =>
         primary.CanAcknowledgeWrites && primary.View == evaluated.View && primary.Log.Last == evaluated.LogEnd;
 
+    // A batch that began during a pause causes no further one. Otherwise steady load would starve the slow writes.
     private void PauseSlowWritesIfOthersWaited(List<WaitingWrite> writes, long beganAt)
     {
-        if (writes[^1].IsSlow && (writes.Count > 1 || _queue.HasQuickWrites))
+        if (!_areSlowWritesPaused && (writes.Count > 1 || _queue.HasQuickWrites))
         {
             _slowPauseBeganAt = context.Time.GetTimestamp();
             _slowPause = context.Time.GetElapsedTime(beganAt, _slowPauseBeganAt);

@@ -16,8 +16,9 @@ internal sealed class SortedSet(Collection collection)
     private const int ScoreBytes = CollectionValues.ScoreBytes;
 
     // Up to these limits, the rows of a removed range leave the index at once. Each can cost the write of a page.
-    private const int MaxRowsRemovedAtOnce = 1000;
     private const int MaxBytesRemovedAtOnce = 1 << 20;
+
+    private int MaxRowsRemovedAtOnce => collection.PageBytes / 4;
 
     public long Count => Members.Count;
 
@@ -75,8 +76,8 @@ internal sealed class SortedSet(Collection collection)
     /// <summary>Removes <paramref name="count"/> members from a rank on. The cost is bounded for any count.</summary>
     public void Remove(long rank, long count)
     {
-        // If no member is left, the key is deleted with both trees.
-        if (count < Count && !TryRemoveFromIndex(rank, count))
+        // If no member is left, the key is deleted with both trees, so no row needs to be removed.
+        if ((count == Count && count > 0) || !TryRemoveFromIndex(rank, count))
         {
             collection.HasNewStaleRows = true;
         }

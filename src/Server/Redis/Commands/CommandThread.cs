@@ -9,15 +9,19 @@ namespace Diststore.Server.Redis.Commands;
 /// <param name="onStuck">Ends the process, with this reason. Nothing else can end a thread that is stuck.</param>
 public sealed class CommandThread(TimeProvider time, Action<string> onStuck) : ICommandThread
 {
-    // The thread is stuck after this many checks without progress, which is 2 s. A pause of the whole process counts
-    // as one check.
-    private const int MaxChecksWithoutProgress = 20;
+    // A thread that uses no processor time may only wait for its turn on a busy machine. It counts as stuck after this
+    // many checks without progress, which is 10 s. A pause of the whole process counts as one check.
+    private const int MaxChecksWithoutProgress = 100;
 
     // The interpreter and its libraries nest their calls.
     private const int StackBytes = 16 << 20;
 
     private static readonly TimeSpan CheckPeriod = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan MaxProcessorTimeWithoutProgress = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan MaxIdleTime = TimeSpan.FromSeconds(10);
+
+    [ThreadStatic]
+    private static Func<TimeSpan>? _processorTime;
 
     private readonly Queue<Task> _queue = new(); // guarded by itself
     private bool _isRunning; // guarded by _queue
@@ -26,27 +30,54 @@ public sealed class CommandThread(TimeProvider time, Action<string> onStuck) : I
     public async Task RunAsync(Action evaluate, CommandClock clock)
     {
         ArgumentNullException.ThrowIfNull(clock);
-        var evaluation = new Task(evaluate, TaskCreationOptions.RunContinuationsAsynchronously);
+        var evaluation = new Task(
+            () =>
+            {
+                _processorTime ??= ThreadClock.OfCurrentThread();
+                clock.ProcessorTime = _processorTime;
+                evaluate();
+            },
+            TaskCreationOptions.RunContinuationsAsynchronously
+        );
         Enqueue(evaluation);
-        int progress = clock.Progress;
+        await WatchAsync(evaluation, clock);
+        await evaluation;
+    }
+
+    // Returns when the evaluation has ended.
+    private async Task WatchAsync(Task evaluation, CommandClock clock)
+    {
+        int progress = 0;
         int checksWithoutProgress = 0;
-        while (!evaluation.IsCompleted)
+        TimeSpan processorTimeAtProgress = TimeSpan.Zero;
+        while (true)
         {
             await evaluation
                 .WaitAsync(CheckPeriod, time)
                 .ConfigureAwait(
                     ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
                 );
-            bool hasProgressed = clock.Progress != progress || clock.IsWaitingForDisk;
-            progress = clock.Progress;
-            checksWithoutProgress = hasProgressed ? 0 : checksWithoutProgress + 1;
-            if (checksWithoutProgress == MaxChecksWithoutProgress)
+            if (evaluation.IsCompleted)
+            {
+                return;
+            }
+
+            TimeSpan processorTime = clock.ProcessorTime?.Invoke() ?? TimeSpan.Zero;
+            checksWithoutProgress++;
+            bool hasJustBegun = processorTimeAtProgress == TimeSpan.Zero && processorTime > TimeSpan.Zero;
+            if (hasJustBegun || clock.Progress != progress || clock.IsWaitingForDisk)
+            {
+                progress = clock.Progress;
+                checksWithoutProgress = 0;
+                processorTimeAtProgress = processorTime;
+            }
+
+            bool isSpinning = processorTime - processorTimeAtProgress >= MaxProcessorTimeWithoutProgress;
+            if (isSpinning || checksWithoutProgress >= MaxChecksWithoutProgress)
             {
                 onStuck("A Redis command or script is stuck. This node ends, so that the other master takes over.");
             }
         }
-
-        await evaluation;
     }
 
     private void Enqueue(Task evaluation)
