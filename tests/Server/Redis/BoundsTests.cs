@@ -28,8 +28,7 @@ public sealed class BoundsTests
             $"GETSET a {Largest}",
             "STRLEN b",
             "EXISTS a b a",
-            "MGET a a",
-            "MGET a b",
+            "MGET a b a b a",
             "APPEND a x",
             "SETRANGE c 9999999999 x",
             $"SET c {Largest}x",
@@ -43,26 +42,14 @@ public sealed class BoundsTests
     }
 
     [Fact]
-    public async Task The_work_of_LCS_is_bounded_for_one_command_and_for_a_transaction()
+    public async Task The_work_of_LCS_is_bounded()
     {
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
-        await client.AskAsync($"MSET a {Largest[..1000]} b {Largest[..2000]}");
+        await client.AskAsync($"MSET a {Largest[..1000]} b {Largest[..5000]}");
 
-        string[] replies = await client.SendAsync(
-            "LCS a a LEN",
-            "LCS a b",
-            "MULTI",
-            "LCS a a",
-            "LCS a a",
-            "LCS a a",
-            "EXEC"
-        );
-
-        Assert.Equal(
-            [":1000", "-ERR", "-EXECABORT"],
-            replies.Take(2).Append(replies[^1]).Select(static reply => reply.Split(' ')[0])
-        );
+        Assert.Equal(":1000", await client.AskAsync("LCS a a LEN"));
+        Assert.StartsWith("-ERR ", await client.AskAsync("LCS a b"), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -82,7 +69,7 @@ public sealed class BoundsTests
     }
 
     [Fact]
-    public async Task A_transaction_beyond_4_MiB_does_nothing()
+    public async Task A_transaction_that_has_more_than_4_MiB_or_writes_more_than_16_MiB_does_nothing()
     {
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
@@ -98,6 +85,10 @@ public sealed class BoundsTests
             "SET a 1",
             $"SETRANGE b {3 * MiB} x",
             "COPY b c",
+            "COPY b d",
+            "COPY b e",
+            "COPY b f",
+            "COPY b g",
             "EXEC",
             "GET a"
         );

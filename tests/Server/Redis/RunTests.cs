@@ -27,18 +27,14 @@ public sealed class RunTests
 
         string[] replies = await client.SendAsync([
             .. Enumerable.Repeat("INCR n", 100),
-            "MULTI",
+            "PING",
             "APPEND n x",
             "INCR n",
-            "EXEC",
             "GET n",
         ]);
 
-        Assert.Equal(
-            [":100", "+OK", "+QUEUED", "+QUEUED", "[:4 -ERR value is not an integer or out of range]", "100x"],
-            replies[99..]
-        );
-        Assert.Equal(1, Assert.Single(runs).Version.Sequence);
+        Assert.Equal([":100", "+PONG", ":4", "-ERR value is not an integer or out of range", "100x"], replies[99..]);
+        Assert.Equal(2, Assert.Single(runs).Version.Sequence); // the key and the idempotency record
     }
 
     [Theory]
@@ -363,17 +359,16 @@ public sealed class RunTests
         string[] replies = await client.SendAsync("LINDEX small 0", "TYPE paged", "LINDEX paged 7", "LINDEX paged -1");
 
         Assert.Equal(["a", "+list", "7", "2999"], replies);
-        Transaction run = Assert.Single(reads);
-        Assert.True(run.IsRead);
-        Assert.Equal(2, run.Commands!.Length);
+        Assert.True(reads[0].IsRead);
+        Assert.Equal(["paged", "paged"], reads[0].Commands!.SelectMany(static command => command.Keys));
         Assert.StartsWith("-ERR numkeys", await client.AskAsync("SINTERCARD 0 small"), StringComparison.Ordinal);
     }
 
     [Theory]
     [InlineData("LPOP list", true)]
     [InlineData("EVAL return(redis.call('get','text')) 0", true)]
-    [InlineData("MULTI,LPOP list,EXEC", true)]
-    [InlineData("MULTI,INCR n,GET text,EXEC", false)]
+    [InlineData("MULTI;LPOP list;EXEC", true)]
+    [InlineData("MULTI;INCR n;GET text;EXEC", false)]
     [InlineData("GETSET text new", false)]
     public async Task At_the_memory_limit_a_reply_with_removed_elements_is_kept(string commands, bool isKept)
     {
@@ -385,7 +380,7 @@ public sealed class RunTests
         client.MaxReplyBytes = 0;
 
         string reply = "";
-        foreach (string command in commands.Split(','))
+        foreach (string command in commands.Split(';'))
         {
             reply = await client.AskAsync(command);
         }

@@ -58,12 +58,12 @@ public sealed class SharedRequestTests : IAsyncLifetime
     [Fact]
     public async Task Waiting_runs_share_a_request_and_keep_their_order_and_their_replies()
     {
-        Task<string>[] runs = [SendAsync("INCR n", "INCR n"), SendAsync("LPUSH n x"), SendAsync("INCR n", "GET n")];
+        Task<string>[] runs = [SendAsync("INCR n", "INCR n"), SendAsync("INCRBY n x"), SendAsync("INCR n", "GET n")];
         _firstMayEnd.SetResult();
 
         string[] replies = await Task.WhenAll(runs);
 
-        Assert.Equal([":1 :2", "-WRONGTYPE", ":3 $1"], replies);
+        Assert.Equal([":1 :2", "-ERR", ":3 $1"], replies);
         Assert.Equal([2, 1, 2], Assert.Single(_requests).RunLengths!);
     }
 
@@ -187,13 +187,13 @@ public sealed class SharedRequestTests : IAsyncLifetime
             WriteResult result = wasDone || !isFirstAttempt ? await Node.WriteAsync(request) : Unknown;
             return isFirstAttempt ? Unknown : result;
         };
-        Task<string>[] runs = [SendAsync("INCR n"), SendAsync("EVAL return(7) 0")];
+        Task<string>[] runs = [SendAsync("EVAL return(7) 0"), SendAsync("INCR n")];
         _firstMayEnd.SetResult();
         await _time.FireAsync(ClusterCalls.RetryPause);
 
         string[] replies = await Task.WhenAll(runs);
 
-        Assert.Equal([":1", expected], replies);
+        Assert.Equal([expected, ":1"], replies);
         Assert.Single(_requests, static request => request.HasScript && !request.IsWithdrawn);
     }
 
