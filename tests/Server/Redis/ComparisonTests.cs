@@ -16,8 +16,7 @@ namespace Diststore.Server.Tests.Redis;
 /// </summary>
 public sealed class ComparisonTests
 {
-    private const int CommandsInPhase = 500;
-    private const int MinCrossings = 5;
+    private const int MaxCommandsPerCrossing = 3000;
     private const int MaxReportedDifferences = 5;
 
     private static readonly string[] CrossingKeys = ["l0", "h0", "s0", "z0", "x0"];
@@ -36,14 +35,13 @@ public sealed class ComparisonTests
         await Task.WhenAll(ours.AskAsync($"HELLO {protocol}"), theirs.AskAsync($"HELLO {protocol}"));
         var random = new Random(protocol + pageBytes);
         RandomCommands source =
-            pageBytes == 64 ? new(random, members: 60, longShare: 0.2) : new(random, members: 500, longShare: 0.7);
+            pageBytes == 64 ? new(random, members: 60, longShare: 0.2) : new(random, members: 500, longShare: 0.9);
         var crossings = new Crossings();
         var differences = new List<string>();
         int sent = 0;
         while (sent < count && differences.Count < MaxReportedDifferences)
         {
-            bool isGrowing = sent / CommandsInPhase % 2 == 0;
-            Drawn[] commands = [.. Enumerable.Range(0, random.Next(1, 60)).SelectMany(_ => source.Draw(isGrowing))];
+            Drawn[] commands = [.. Enumerable.Range(0, random.Next(1, 60)).SelectMany(_ => source.Draw(sent))];
             string[] texts = Array.ConvertAll(commands, static command => command.Text);
             string[][] replies = await Task.WhenAll(theirs.SendAsync(texts), ours.SendAsync(texts));
             foreach ((Drawn command, string expected, string actual) in commands.Zip(replies[0], replies[1]))
@@ -59,7 +57,9 @@ public sealed class ComparisonTests
         }
 
         Assert.True(differences.Count == 0, string.Join('\n', differences));
-        Assert.All(CrossingKeys, key => Assert.InRange(crossings.CountOf(key), MinCrossings, int.MaxValue));
+        Assert.All(CrossingKeys, key =>
+            Assert.InRange(crossings.CountOf(key), count / MaxCommandsPerCrossing, int.MaxValue)
+        );
     }
 
     [Fact]
@@ -67,7 +67,9 @@ public sealed class ComparisonTests
     {
         IEnumerable<string> drawn = RandomCommands.Forms.SelectMany(static form => form.Split(' ')[0].Split(':', '|'));
         IEnumerable<string> all = CommandTable
-            .All.Where(static info => info.Evaluate is not null && info.Kind != CommandKind.Script && info.Keys != KeySpec.None)
+            .All.Where(static info =>
+                info.Evaluate is not null && info.Kind != CommandKind.Script && info.Keys != KeySpec.None
+            )
             .Select(static info => info.Name);
 
         Assert.Empty(all.Except(drawn, StringComparer.OrdinalIgnoreCase));
@@ -84,7 +86,11 @@ public sealed class ComparisonTests
         using Wire ours = await server.ConnectAsync();
         using Wire theirs = await Wire.ConnectAsync(redis.Port);
         IEnumerable<string> texts = Enumerable.Range(0, elements).Select(static i => new string('e', i % 20) + i);
-        string[] commands = ["PFADD own", .. texts.Chunk(5000).Select(static chunk => $"PFADD own {string.Join(' ', chunk)}")];
+        string[] commands =
+        [
+            "PFADD own",
+            .. texts.Chunk(5000).Select(static chunk => $"PFADD own {string.Join(' ', chunk)}"),
+        ];
         Assert.Equal(await theirs.SendAsync(commands), await ours.SendAsync(commands));
         string ourValue = await ours.AskAsync("GET own");
         string theirValue = await theirs.AskAsync("GET own");
@@ -109,7 +115,10 @@ public sealed class ComparisonTests
         }
 
         int end = reply.IndexOf(']', start);
-        IEnumerable<string> groups = reply[start..end].Split(' ').Chunk(groupSize).Select(static group => string.Join(' ', group));
+        IEnumerable<string> groups = reply[start..end]
+            .Split(' ')
+            .Chunk(groupSize)
+            .Select(static group => string.Join(' ', group));
         return reply[..start] + string.Join(' ', groups.Order(StringComparer.Ordinal)) + reply[end..];
     }
 
@@ -119,7 +128,7 @@ public sealed class ComparisonTests
         return line[..Math.Min(line.Length, 200)];
     }
 
-    // Counts for each key how often it was paged, and then was a single entry again without being empty.
+    // Counts for each key how often it was paged, and a single entry after the next pipeline.
     private sealed class Crossings
     {
         private readonly List<string> _unpagedAgain = [];
@@ -129,7 +138,9 @@ public sealed class ComparisonTests
 
         public async Task ObserveAsync(TestServer server)
         {
-            ListResult list = await server.Node.ListAsync(new ListQuery("", After: null, ListQuery.MaxLimit, IsStrong: true));
+            ListResult list = await server.Node.ListAsync(
+                new ListQuery("", After: null, ListQuery.MaxLimit, IsStrong: true)
+            );
             ILookup<bool, string> byPaged = list.Keys.ToLookup(
                 static key => PagedValues.TreeOf(key.ContentType) is not null,
                 static key => key.Key
@@ -149,12 +160,25 @@ public sealed class ComparisonTests
             Skip.IfNot(File.Exists(program), "redis-server is not installed");
             var folder = new TempDirectory();
             int port = FreePort();
-            string[] options = ["--bind", "127.0.0.1", "--port", $"{port}", "--save", "", "--dir", folder.Path, "--logfile", "log"];
+            string[] options =
+            [
+                "--bind",
+                "127.0.0.1",
+                "--port",
+                $"{port}",
+                "--save",
+                "",
+                "--dir",
+                folder.Path,
+                "--logfile",
+                "log",
+            ];
             var redis = new RealRedis(folder, Process.Start(program, options), port);
             try
             {
                 await Eventually.TrueAsync(() =>
-                    File.Exists(folder["log"]) && File.ReadAllText(folder["log"]).Contains("Ready", StringComparison.Ordinal)
+                    File.Exists(folder["log"])
+                    && File.ReadAllText(folder["log"]).Contains("Ready", StringComparison.Ordinal)
                 );
                 return redis;
             }

@@ -37,8 +37,9 @@ internal sealed class RandomCommands(Random random, int members, double longShar
         EVAL return(redis.call('rpush',KEYS[1],ARGV[1])+redis.call('lrem',KEYS[1],-1,ARGV[1])) 1 l0 M
         """;
 
+    // LSET gets no huge index, because Redis 7.2 cuts that to 32 bits.
     private const string Lists = """
-        LPUSH|RPUSH|LPUSHX|RPUSHX L M; LPOP|RPOP L (O); LLEN L; LINDEX L N; LRANGE L N N; LRANGE L 0 -1; LSET L N M
+        LPUSH|RPUSH|LPUSHX|RPUSHX L M; LPOP|RPOP L (O); LLEN L; LINDEX L N; LRANGE L N N; LRANGE L 0 -1; LSET L J|J|40|-40|x M
         LINSERT L BEFORE|AFTER|AFTER|x M M; LREM L N M; LPOS L M (RANK_J) (COUNT_O) (MAXLEN_J); LTRIM l1 N N
         LMOVE L L LEFT|RIGHT LEFT|RIGHT|RIGHT|x; RPOPLPUSH L L; LMPOP 2|2|2|0|3 L L LEFT|RIGHT (COUNT_O)
         """;
@@ -80,17 +81,26 @@ internal sealed class RandomCommands(Random random, int members, double longShar
         "SREM s0 {M} {M}; ZREM z0|x0 {M}; ZREMRANGEBYRANK z0|x0 O J; ZREMRANGEBYSCORE z0 D D; ZREMRANGEBYLEX x0 E E"
     );
 
+    // A paged hash or set becomes one entry again only when its elements fit into one page.
+    private static readonly string[] Draining = FormsOf(
+        "LTRIM l0 -3|-9 -1; HDEL h0 A; SREM s0 A; ZREM z0|x0 A; ZREMRANGEBYRANK z0|x0 1 -2"
+    );
+
     /// <summary>The forms of all commands that are drawn.</summary>
     public static IEnumerable<string> Forms => [.. AnyPhase, .. Growing, .. Shrinking];
 
     /// <summary>Returns one command, a transaction, or a few commands in another database.</summary>
-    public IEnumerable<Drawn> Draw(bool isGrowing)
+    /// <param name="sent">The number of commands so far. The collections grow and shrink once in 1,000 commands.</param>
+    public IEnumerable<Drawn> Draw(int sent)
     {
         int dice = random.Next(100);
         if (dice == 0)
         {
             // The replies of a transaction are compared as one, so each needs a defined order.
-            IEnumerable<Drawn> parts = random.GetItems(AnyPhase, 4).Select(Expand).Where(static part => part.GroupSize == 0);
+            IEnumerable<Drawn> parts = random
+                .GetItems(AnyPhase, 4)
+                .Select(Expand)
+                .Where(static part => part.GroupSize == 0);
             return [new("MULTI"), .. parts, Expand("EXEC|EXEC|EXEC|DISCARD")];
         }
 
@@ -99,7 +109,12 @@ internal sealed class RandomCommands(Random random, int members, double longShar
             return [new("SELECT 1"), Expand("TYPE|EXPIRETIME|DEL K"), Expand("MOVE K 0"), new("SELECT 0")];
         }
 
-        string[] ofPhase = isGrowing ? Growing : Shrinking;
+        string[] ofPhase = (sent % 1000) switch
+        {
+            < 500 => Growing,
+            < 920 => Shrinking,
+            _ => Draining,
+        };
         return [Expand(Pick(dice < 25 ? ofPhase : AnyPhase))];
     }
 
@@ -128,11 +143,16 @@ internal sealed class RandomCommands(Random random, int members, double longShar
     private string Fill(string word) =>
         word switch
         {
-            "K" => random.Next(10) == 0 ? Pick("l1", "h1", "s1", "z1") : Pick("a", "b", "c", "", "\u00ff\0", "redis/1/a"),
+            "K" => random.Next(10) == 0
+                ? Pick("l1", "h1", "s1", "z1")
+                : Pick("a", "b", "c", "", "\u00ff\0", "redis/1/a"),
             "C" => Pick("l0", "h0", "s0", "z0", "x0"),
-            "L" or "H" or "S" or "Z" => random.Next(20) == 0 ? Fill("K") : word.ToLowerInvariant() + Pick("0", "0", "1"),
+            "L" or "H" or "S" or "Z" => random.Next(20) == 0
+                ? Fill("K")
+                : word.ToLowerInvariant() + Pick("0", "0", "1"),
             "P" => Pick("p0", "p1"),
             "M" => MemberOf(random.Next(members)),
+            "A" => string.Join(' ', Enumerable.Range(0, members).Where(_ => random.Next(members) > 2).Select(MemberOf)),
             "R" => Between(0, 1_000_000),
             "V" => Pick("", "x", "hello", "7", "-1", "07", "\r\n\u0080"),
 

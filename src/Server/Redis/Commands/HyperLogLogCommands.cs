@@ -9,7 +9,14 @@ internal static class HyperLogLogCommands
     public static readonly CommandInfo[] Rows =
     [
         new("pfadd", -2, Write, Add, ReadsValues | Slow | Grows),
-        new("pfcount", -2, Read, static call => call.Reply.Integer(UnionOf(call).Estimate()), ReadsValues | Slow, KeySpec.All),
+        new(
+            "pfcount",
+            -2,
+            Read,
+            static call => call.Reply.Integer(UnionOf(call).Estimate()),
+            ReadsValues | Slow,
+            KeySpec.All
+        ),
         new("pfmerge", -2, Write, Merge, ReadsValues | Slow | Grows, KeySpec.All),
     ];
 

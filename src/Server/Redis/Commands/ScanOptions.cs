@@ -16,7 +16,13 @@ internal readonly record struct ScanOptions(long Cursor, byte[] Pattern, long Co
     /// <summary>Reads the cursor and the options behind it, or throws <see cref="CommandException"/>.</summary>
     public static ScanOptions Read(byte[][] arguments, int cursorAt, bool allowsNoValues = false)
     {
-        var options = new ScanOptions(ReadCursor(arguments[cursorAt]), [(byte)'*'], DefaultCount, Type: null, OmitsValues: false);
+        var options = new ScanOptions(
+            ReadCursor(arguments[cursorAt]),
+            [(byte)'*'],
+            DefaultCount,
+            Type: null,
+            OmitsValues: false
+        );
         bool scansKeys = cursorAt == 1; // the other scans name a key first
         for (int i = cursorAt + 1; i < arguments.Length; i++)
         {
