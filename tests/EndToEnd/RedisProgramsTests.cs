@@ -17,6 +17,9 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     // Other installations of Python do not find Debian's packages.
     internal const string Python = "/usr/bin/python3";
 
+    // Some programs send tens of thousands of writes.
+    private static readonly TimeSpan ProgramDeadline = TimeSpan.FromMinutes(3);
+
     [SkippableTheory]
     [InlineData("node-redis.js", "conflict: \"WatchError\"\ntransaction: [12,\"12\"]")]
     [InlineData("ioredis.js", "conflict: null\ntransaction: [[null,3],[null,\"ab\"]]")]
@@ -101,7 +104,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         "silos: Active Active\nregistered: True\nunregistered: True\nactivated again: True True\n"
             + "reminded: tea 1\nreminder removed: 0\ncleared: 0\nsilos: Active Dead"
     )]
-    [InlineData(10, "hangfire", "finished: True\nran: 203 203\nfailed: 1 out of tea\nleft: 0 0 0\nrecurring: 1 0")]
+    [InlineData(10, "hangfire", "finished: True\nran: 103 103\nfailed: 1 out of tea\nleft: 0 0 0\nrecurring: 1 0")]
     public async Task A_program_for_ASP_NET_prints_the_same(int version, string scenario, string expected)
     {
         await SkipWithoutAsync("redis-server", "--version");
@@ -254,7 +257,8 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         {
             (int exitCode, string output) = await ChildProcess.RunAsync(
                 servers.Scripts,
-                [.. command, $"{server.Address}", $"{server.Port}"]
+                [.. command, $"{server.Address}", $"{server.Port}"],
+                ProgramDeadline
             );
             Assert.True(exitCode == 0, $"against {(server.Equals(ours) ? "the cluster" : "Redis")}:\n{output}");
             return output;

@@ -29,7 +29,9 @@ function inProcesses(callable $work): array
     for ($process = 0; $process < PROCESSES; $process++) {
         [$pipes[], $output] = stream_socket_pair(STREAM_PF_UNIX, STREAM_SOCK_STREAM, 0);
         if (pcntl_fork() === 0) {
-            fwrite($output, json_encode($work(connect(), $process)));
+            $queue = connect();
+            fwrite($output, json_encode($work($queue, $process)));
+            echo $queue->getConnection()->client()->getLastError();
             exit;
         }
         fclose($output);

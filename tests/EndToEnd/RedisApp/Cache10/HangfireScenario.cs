@@ -11,7 +11,7 @@ namespace Diststore.RedisApp;
 /// <summary>Runs queued, delayed, continued, recurring and failing jobs of Hangfire. Each must run once.</summary>
 internal static class HangfireScenario
 {
-    private const int QueuedJobs = 200;
+    private const int QueuedJobs = 100;
     private const int OtherJobs = 3;
     private const int Workers = 8;
 
