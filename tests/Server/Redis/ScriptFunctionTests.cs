@@ -16,7 +16,7 @@ public sealed class ScriptFunctionTests
     // Before you add a function of C, read its source: sandbox.lua says which work the limits cover.
     private const string ReviewedNatives = "assert error getmetatable ipairs next pairs rawequal rawget select type";
 
-    // Runs after the sandbox's files. Returns the names of the functions in a script's globals, with "=" for those of C.
+    // Runs after the sandbox's files. Returns the names of a script's functions, with "=" before those of C.
     private const string Walk = """
         debug.sethook()
         local names, seen = {}, {}
@@ -177,6 +177,19 @@ public sealed class ScriptFunctionTests
             Run("local t = {} for i = 1, (1 << 17) + 1 do t[i * ((1 << 18) - 1)] = 1 end"),
             StringComparison.Ordinal
         );
+
+    // A script could replace the keys with numbers that collide when the table shrinks.
+    [Fact]
+    public void A_decoded_object_has_the_same_limit_of_keys()
+    {
+        const string Script = """
+            local fields = {}
+            for i = 1, 32769 do fields[i] = '"' .. i .. '":1' end
+            cjson.decode('{' .. table.concat(fields, ',') .. '}')
+            """;
+
+        Assert.Contains("a table has more than 32768 keys", Run(Script), StringComparison.Ordinal);
+    }
 
     // The table is nearly full, so it is rebuilt for every few elements that move. No hook runs in between.
     [Fact]

@@ -25,7 +25,8 @@ public sealed class ScriptTests
     [InlineData("redis.call('set', 'other', 2^40); return redis.call('get', 'other')", "1099511627776")]
     [InlineData(
         "redis.setresp(3) redis.call('zadd', 'z', 2, 'm') redis.call('hset', 'h', 'f', 'v') "
-            + "return {redis.call('zscore', 'z', 'm').double, redis.call('hgetall', 'h').map.f, type(redis.call('get', 'k'))}",
+            + "return {redis.call('zscore', 'z', 'm').double, redis.call('hgetall', 'h').map.f, "
+            + "type(redis.call('get', 'k'))}",
         "[:2 v nil]"
     )]
     [InlineData(
@@ -54,20 +55,29 @@ public sealed class ScriptTests
     }
 
     [Fact]
-    public async Task Hostile_scripts_end_with_their_reason_and_change_nothing()
+    public void Hostile_scripts_end_with_their_reason_and_change_nothing()
     {
-        await using TestServer server = await TestServer.StartAsync();
-        using Wire client = await server.ConnectAsync();
+        var evaluator = new CommandEvaluator();
+        var store = new MemoryStore(Guid.NewGuid(), new TestTime());
+        var keys = new KeySpace([], default, TimeProvider.System, new Random(0)) { Store = store };
 
         foreach ((string script, string reason) in HostileScripts.All)
         {
-            string reply = await client.AskAsync(Eval(script, "1 k"));
+            string reply = Run(script);
             Assert.True(reply.Contains(reason, StringComparison.Ordinal), $"{script}: {reply}");
             Assert.DoesNotContain("internal error", reply, StringComparison.Ordinal);
         }
 
-        Assert.Empty(await server.KeysAsync());
-        Assert.Equal(":1", await client.AskAsync(Eval(Count, "1 n")));
+        Assert.All(keys.Changes, static entry => Assert.True(InternalKeys.IsInternal(entry.Key)));
+        Assert.Equal(":1\r\n", Run(Count));
+
+        string Run(string script)
+        {
+            byte[][] arguments = ["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), [(byte)'1'], [(byte)'k']];
+            keys.BeginCommand();
+            byte[] reply = evaluator.Evaluate(new Command(arguments, ["k"], Scope: new ScriptScope(0, "")), keys);
+            return Encoding.UTF8.GetString(reply);
+        }
     }
 
     [Fact]

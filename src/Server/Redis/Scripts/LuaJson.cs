@@ -59,8 +59,9 @@ internal sealed class LuaJson(Lua lua, LuaLimits limits)
         {
             case JsonTokenType.StartObject:
                 lua.NewTable();
-                while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
+                for (int keys = 1; reader.Read() && reader.TokenType != JsonTokenType.EndObject; keys++)
                 {
+                    LuaLimits.CheckTableKeys(keys);
                     lua.PushBuffer(ReadString(ref reader));
                     reader.Read();
                     PushValue(ref reader);

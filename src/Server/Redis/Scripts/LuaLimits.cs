@@ -1,5 +1,7 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Runtime.ExceptionServices;
 using System.Runtime.InteropServices;
+using System.Text;
 using Diststore.Core.Model.Entries;
 using KeraLua;
 
@@ -10,6 +12,7 @@ namespace Diststore.Server.Redis.Scripts;
 /// frame of .NET. So .NET gets all the memory that it asks for, and only a hook that is written in Lua ends a script.
 /// Not thread-safe.
 /// </summary>
+[SuppressMessage("Reliability", "CA1001", Justification = "The interpreter has a finalizer.")]
 internal sealed class LuaLimits
 {
     /// <summary>The memory for a script's data and garbage, in bytes.</summary>
@@ -24,14 +27,16 @@ internal sealed class LuaLimits
     /// <summary>The time of a script, or of all scripts in a transaction.</summary>
     public static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(200);
 
-    // One instruction can read a whole string, at up to 15 ns for each byte. So strings have a limited length, and the
-    // time is checked more often if a script has large blocks.
+    // One instruction or call can read a whole string, at up to 15 ns for each byte. So strings have a limited length,
+    // and the time is checked more often if a script has large blocks. A byte of a table or of the stack costs less.
     private const int MaxStringBytes = 17 << 20;
     private const int MaxBytesBetweenChecks = 8 << 20;
+    private const int TableCostDivisor = 8;
     private const int MaxInstructionsBetweenChecks = 64;
     private const int LargeBlockBytes = 4096;
     private const int TableKeyBytes = 24; // see Node in lobject.h
-    private const LuaHookMask HookEvents = LuaHookMask.Call | LuaHookMask.Count;
+
+    private static readonly string TooManyKeys = $"a table has more than {MaxTableKeys} keys";
 
     // Static, because the interpreter's finalizer frees its memory when this object may be gone.
     private static readonly LuaAlloc Allocator = Allocate;
@@ -51,10 +56,22 @@ internal sealed class LuaLimits
 
     public LuaLimits() => _checkingHook = (_, _) => CheckTime();
 
-    public Lua Lua { get; } = new(Allocator, 0) { Encoding = System.Text.Encoding.UTF8 };
+    public Lua Lua { get; } = new(Allocator, 0) { Encoding = Encoding.UTF8 };
 
     /// <summary>The memory that scripts have allocated and that is not freed yet, in bytes.</summary>
     public long Bytes { get; private set; }
+
+    /// <summary>
+    /// Throws if .NET would give a table too many keys. A script could replace them with numbers that collide when the
+    /// table shrinks.
+    /// </summary>
+    public static void CheckTableKeys(long keys)
+    {
+        if (keys > MaxTableKeys)
+        {
+            throw new WorkLimitException(TooManyKeys);
+        }
+    }
 
     /// <summary>Begins the time and the memory of a script.</summary>
     public void Begin(CommandClock clock)
@@ -113,7 +130,7 @@ internal sealed class LuaLimits
             return results;
         };
 
-    /// <summary>Throws the reason if the script must end. Each loop of .NET over a script's values calls this.</summary>
+    /// <summary>Throws the reason if the script must end. Each loop over a script's values calls this.</summary>
     public void ThrowIfStopped()
     {
         CheckTime();
@@ -180,7 +197,7 @@ internal sealed class LuaLimits
         bool isForKeys = type == LuaType.Nil && _lastCreated != LuaType.UserData && rest == 0 && long.IsPow2(keys);
         if (_isInLua && isForKeys && keys > MaxTableKeys)
         {
-            StopAtLimit($"a table has more than {MaxTableKeys} keys");
+            StopAtLimit(TooManyKeys);
         }
 
         if (_isInLua && type == LuaType.String && size > MaxStringBytes)
@@ -188,7 +205,8 @@ internal sealed class LuaLimits
             StopAtLimit($"a string has more than {MaxStringBytes >> 20} MiB");
         }
 
-        long instructions = Math.Max(1, MaxBytesBetweenChecks / size);
+        long cost = type == LuaType.String ? size : size / TableCostDivisor;
+        long instructions = Math.Max(1, MaxBytesBetweenChecks / cost);
         if (_failure is null && instructions < _instructionsBetweenChecks)
         {
             CheckEvery((int)instructions);
@@ -198,7 +216,7 @@ internal sealed class LuaLimits
     private void CheckEvery(int instructions)
     {
         _instructionsBetweenChecks = instructions;
-        Lua.SetHook(_checkingHook, HookEvents, instructions);
+        Lua.SetHook(_checkingHook, LuaHookMask.Count, instructions);
     }
 
     private void CheckTime()
@@ -215,6 +233,6 @@ internal sealed class LuaLimits
     private void Stop(Exception reason)
     {
         _failure ??= reason;
-        Lua.SetHook(_stoppingHook, HookEvents, 1);
+        Lua.SetHook(_stoppingHook, LuaHookMask.Call | LuaHookMask.Count, 1);
     }
 }

@@ -36,7 +36,7 @@ internal sealed class ScriptCalls(Call script, bool isReadOnly, bool ignoresQuot
     private readonly int _writesBefore = script.Keys.WriteCount;
     private ScriptScope _scope = script.Command.Scope!;
 
-    /// <summary>Evaluates a command and writes its reply, or throws <see cref="CommandException"/> before that.</summary>
+    /// <summary>Evaluates a command and writes its reply, or throws <see cref="CommandException"/>.</summary>
     public void Execute(byte[][] arguments, RespWriter reply)
     {
         CommandInfo? info = CommandTable.Find(arguments[0]);

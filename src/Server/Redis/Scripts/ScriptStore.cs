@@ -79,7 +79,7 @@ internal readonly struct ScriptStore(KeySpace keys)
         byte[] loaded = Append(Loaded, digest, source);
         Call.Require(
             Fits(loaded, MaxLoadedScripts, MaxListedBytes),
-            $"ERR the limit of {MaxLoadedScripts} loaded scripts or {MaxListedBytes >> 20} MiB is reached; use SCRIPT FLUSH"
+            $"ERR at most {MaxLoadedScripts} scripts or {MaxListedBytes >> 20} MiB can be loaded; use SCRIPT FLUSH"
         );
         keys.Put(Loaded, loaded);
 

@@ -13,7 +13,7 @@ local MAP = { short_tag = 0x80, max_short = 15, [2] = 0xde, [4] = 0xdf }
 
 local fail, type, pack, unpack, char = convert.fail, type, string.pack, string.unpack, string.char
 
--- Packing --------------------------------------------------------------------------------------------------------------
+-- Packing -------------------------------------------------------------------------------------------------------------
 
 local function header(family, length)
   if length <= family.max_short then
@@ -83,7 +83,7 @@ function cmsgpack.pack(...)
   return table.concat(values)
 end
 
--- Unpacking ------------------------------------------------------------------------------------------------------------
+-- Unpacking -----------------------------------------------------------------------------------------------------------
 
 -- By tag: a function that gets the data and the position after the tag. It returns the value and the position after it.
 local readers = {}

@@ -88,21 +88,25 @@ function convert.measure_list(values)
   return highest, count
 end
 
-local function is_before(key, other)
-  if type(key) == 'string' and type(other) == 'string' then
-    return key < other
-  end
+function convert.is_less(a, b)
+  return a < b
+end
+
+local function is_less_as_text(key, other)
   return tostring(key) < tostring(other)
 end
 
 -- The order of pairs() differs between interpreters. Encoders sort the keys, so that a table has the same encoding
 -- after a failover. Otherwise a script could not remove the member that it has added to a set.
 function convert.sorted_keys(values)
-  local keys = {}
+  local keys, is_less = {}, convert.is_less
   for key in next, values do
     keys[#keys + 1] = key
+    if type(key) ~= 'string' then
+      is_less = is_less_as_text
+    end
   end
-  table.sort(keys, is_before)
+  table.sort(keys, is_less)
   return keys
 end
 

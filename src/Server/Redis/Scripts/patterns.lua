@@ -1,5 +1,5 @@
 -- string.find, match, gmatch and gsub. Nothing can interrupt Lua's own matcher, and it can take exponential time.
--- This one backtracks in Lua, so each step counts toward the script's time. It leaves only linear work to Lua's matcher.
+-- This one backtracks in Lua, so each step counts toward the script's time. Lua's matcher does only linear work.
 local patterns = {}
 
 local MAX_PATTERN_BYTES = 64 << 10
@@ -12,7 +12,7 @@ local REPETITIONS = { ['*'] = true, ['+'] = true, ['-'] = true, ['?'] = true }
 local find, sub, byte = string.find, string.sub, string.byte
 local fail, text_of, integer = convert.fail, convert.text, convert.integer
 
--- Compiling ------------------------------------------------------------------------------------------------------------
+-- Compiling -----------------------------------------------------------------------------------------------------------
 
 -- Returns the class at a position as a pattern for one byte, and the position after it.
 local function read_class(pattern, at)
@@ -117,7 +117,7 @@ local function compile(pattern)
   return program
 end
 
--- Matching -------------------------------------------------------------------------------------------------------------
+-- Matching ------------------------------------------------------------------------------------------------------------
 
 -- Returns the position after the longest run of a class. A long text is read in windows, so that each step is short.
 local function skip(text, run, at)
@@ -157,7 +157,8 @@ local function match_items(text, program, first_index, at, bounds)
     elseif kind == 'end' then
       return at > #text and at or nil
     elseif kind == 'reference' then
-      local captured = sub(text, bounds[item.capture] or 1, (bounds[-item.capture] or fail('invalid capture index')) - 1)
+      local after = bounds[-item.capture] or fail('invalid capture index')
+      local captured = sub(text, bounds[item.capture], after - 1)
       if sub(text, at, at + #captured - 1) ~= captured then
         return nil
       end
@@ -243,7 +244,7 @@ local function find_plain(text, needle, at)
   return first, first + #needle - 1
 end
 
--- The functions --------------------------------------------------------------------------------------------------------
+-- The functions -------------------------------------------------------------------------------------------------------
 
 function patterns.find(text, pattern, position, is_plain)
   text, pattern = text_of(text), text_of(pattern)

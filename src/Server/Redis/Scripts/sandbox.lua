@@ -2,15 +2,15 @@
 -- The real globals are only for these files: each file is one, and so is each function of LuaSandbox.cs.
 --
 -- Nothing can interrupt an instruction or a function of C. These rules keep each of them short:
---   1. The time is checked between instructions, before each call, and at each large allocation.
+--   1. The time is checked between instructions, and at each large allocation. Large values cause more checks.
 --   2. A script gets only those functions of C that read a few arguments once. A table can hold one long string many
 --      times, so a loop in Lua converts the arguments of all others.
---   3. Tables have a limited number of keys, and each metamethod is a call.
+--   3. Tables have a limited number of keys. If a function of C calls back in a loop, it calls a function of Lua.
 --   4. No code of a script runs while hooks are off: in a finalizer, or in the message handler for an error of a hook.
 -- A script cannot change what the next script sees.
 local MAX_SOURCE_BYTES = 256 << 10
 local MAX_JUMPS = 4000 -- the compiler resolves them in one step, which is quadratic
-local SOURCE_PIECE_BYTES = 1 << 10
+local SOURCE_PIECE_BYTES = 128
 local MAX_LEVELS_TO_SCRIPT = 20
 local CHUNK_NAME = '@user_script'
 local READ_ONLY_ERROR = 'Attempt to modify a readonly table'
@@ -33,7 +33,7 @@ local function read_only(values)
   return view
 end
 
--- The library redis ----------------------------------------------------------------------------------------------------
+-- The library redis ---------------------------------------------------------------------------------------------------
 
 local protocol -- of the replies to the running script's calls
 
@@ -92,7 +92,7 @@ function redis.set_repl() end
 
 function redis.log() end
 
--- The globals ----------------------------------------------------------------------------------------------------------
+-- The globals ---------------------------------------------------------------------------------------------------------
 
 local globals = {
   _VERSION = 'Lua 5.1',
@@ -179,7 +179,7 @@ function globals.setmetatable(values, metatable)
   for _, name in ipairs(METAMETHODS) do
     local method = rawget(metatable, name)
     if type(method) == 'function' then
-      copy[name] = method
+      copy[name] = function(...) return method(...) end
     elseif method and name == '__index' then
       copy[name] = function(_, key) return method[key] end
     elseif method and name == '__newindex' then
@@ -238,7 +238,7 @@ function globals.loadstring(source)
   return load_source(convert.text(source), '=(loadstring)')
 end
 
--- The functions for LuaSandbox.cs --------------------------------------------------------------------------------------
+-- The functions for LuaSandbox.cs -------------------------------------------------------------------------------------
 
 local FLAGS = {
   ['no-writes'] = true, ['allow-oom'] = true, ['allow-stale'] = true, ['no-cluster'] = true,
@@ -314,7 +314,7 @@ function run(script, digest, seed, keys, arguments)
   return protocol, result
 end
 
--- LuaLimits.cs recognizes a buffer by the userdata that is created just before. The first buffer also creates a metatable.
+-- LuaLimits.cs recognizes a buffer by the userdata just before it. The first buffer also creates a metatable.
 string.rep(' ', MAX_SOURCE_BYTES)
 
 -- LuaLimits.cs takes this hook, and sets it when a script must end.

@@ -1,10 +1,11 @@
--- The libraries string, table and math, as in Lua 5.1. See sandbox.lua for the functions of C that may be used as they are.
+-- The libraries string, table and math, as in Lua 5.1. See sandbox.lua for the rules that keep each step short.
 local MAX_ELEMENTS = 1 << 22 -- of a table with holes; a full one of this length exceeds the memory
 
-local fail, normal, number, integer, text_of = convert.fail, convert.normal, convert.number, convert.integer, convert.text
+local fail, normal = convert.fail, convert.normal
+local number, integer, text_of = convert.number, convert.integer, convert.text
 local type, select, number_type = type, select, math.type
 
--- Strings --------------------------------------------------------------------------------------------------------------
+-- Strings -------------------------------------------------------------------------------------------------------------
 
 local strings = { find = patterns.find, match = patterns.match, gmatch = patterns.gmatch, gsub = patterns.gsub }
 for _, name in ipairs({ 'len', 'lower', 'reverse', 'upper' }) do
@@ -80,7 +81,7 @@ for name, operate in pairs(OPERATORS) do
 end
 debug.setmetatable('', string_metatable)
 
--- Tables ---------------------------------------------------------------------------------------------------------------
+-- Tables --------------------------------------------------------------------------------------------------------------
 
 local tables = {}
 
@@ -121,13 +122,9 @@ function tables.remove(list, position)
   end
 end
 
-local function is_less(a, b)
-  return a < b
-end
-
 function tables.sort(list, less)
   tables.getn(list)
-  table.sort(list, less or is_less) -- a call for each comparison
+  table.sort(list, less and function(a, b) return less(a, b) end or convert.is_less)
 end
 
 function tables.concat(list, separator, first, last)
@@ -168,7 +165,7 @@ function tables.foreachi(list, visit)
   end
 end
 
--- Numbers --------------------------------------------------------------------------------------------------------------
+-- Numbers -------------------------------------------------------------------------------------------------------------
 
 local maths = { huge = math.huge, pi = math.pi }
 local UNARY = {

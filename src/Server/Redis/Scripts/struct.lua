@@ -3,7 +3,9 @@ local struct = {}
 
 local MAX_INTEGER_BYTES = 16
 local MAX_ALIGNMENT = 8
-local DEFAULT_BYTES = { b = 1, B = 1, h = 2, H = 2, i = 4, I = 4, l = 8, L = 8, T = 8, f = 4, d = 8, x = 1, c = 1, s = 0 }
+local DEFAULT_BYTES = {
+  b = 1, B = 1, h = 2, H = 2, i = 4, I = 4, l = 8, L = 8, T = 8, f = 4, d = 8, x = 1, c = 1, s = 0,
+}
 local IS_SIGNED = { b = true, h = true, i = true, l = true }
 local BYTE_ORDERS = { ['<'] = '<', ['>'] = '>', ['='] = '<' }
 
