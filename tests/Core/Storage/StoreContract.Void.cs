@@ -71,7 +71,7 @@ public abstract partial class StoreContract
             Assert.Equal((null, "\u0001,z"), (page.Next, string.Join(',', page.Heads.Select(static head => head.Key))));
         }
 
-        HeadPage none = await Store.ScanHeadsAsync(new HeadScan(MemoryKey(3), null, 10, int.MaxValue));
+        HeadPage none = await Store.ScanUserHeadsAsync(new HeadScan(MemoryKey(3), null, 10, int.MaxValue));
         Assert.Equal((0, null), (none.Heads.Length, none.Next));
     }
 
