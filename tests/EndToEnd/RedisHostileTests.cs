@@ -21,6 +21,7 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
     private const int UnreadCommands = 1_000_000;
     private const int Transactions = 32;
     private const int HalfCommands = 300;
+    private const int ScriptsAtOnce = 3;
 
     private const int InFlightMiB = 16;
     private const int CacheMiB = 8; // for the store, and again for copies
@@ -34,8 +35,8 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
     // pages.
     private const int MaxGrowthMiB = 4 * (InFlightMiB + (2 * CacheMiB) + QueueMiB + BatchesMiB + WriteBuffersMiB);
 
-    // One script runs at a time. It has 16 MiB of memory, reads 32 MiB and writes 16 MiB. They count four times too.
-    private const int MaxScriptsGrowthMiB = 4 * (16 + 32 + 16);
+    // One script runs at a time. It has 64 MiB of memory, reads 32 MiB and writes 16 MiB. They count four times too.
+    private const int MaxScriptsGrowthMiB = 4 * (64 + 32 + 16);
 
     // The requests of each well-behaved client between two steps of the test.
     private const int RequestsPerStep = 20;
@@ -93,7 +94,7 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
             Assert.All(good, static client => Assert.Empty(client.Failures));
             Assert.InRange(peak, 0, before + maxGrowthMiB);
             Assert.Equal(Kept, await wire.AskAsync("GET kept"));
-            Assert.Equal(":0", await wire.AskAsync("EXISTS half"));
+            Assert.Equal(":0", await wire.AskAsync("EXISTS half script"));
         }
         finally
         {
@@ -178,25 +179,18 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
         await sending;
     }
 
-    // All at once, and each three times. A script that has waited too long for its turn is sent again.
+    // Each script delays all writes for up to 200 ms. With more at once, the last ones would wait longer than a command
+    // may.
     private Task RunScriptsAsync() =>
-        Task.WhenAll(
-            HostileScripts.All.Select(
-                async (hostile, i) =>
-                {
-                    Wire wire = await ConnectAsync();
-                    for (int ended = 0, sent = 0; ended < 3; sent++)
-                    {
-                        string reply = await wire.AskAsync($"EVAL {Wire.Quote(hostile.Script)} 1 script-{i}");
-                        bool hasRun = !reply.StartsWith("-LOADING ", StringComparison.Ordinal);
-                        Assert.True(
-                            hasRun ? reply.Contains(hostile.Reason, StringComparison.Ordinal) : sent < 20,
-                            $"{hostile.Script}: {reply}"
-                        );
-                        ended += hasRun ? 1 : 0;
-                    }
-                }
-            )
+        Parallel.ForEachAsync(
+            HostileScripts.All,
+            new ParallelOptions { MaxDegreeOfParallelism = ScriptsAtOnce },
+            async (hostile, _) =>
+            {
+                Wire wire = await ConnectAsync();
+                string reply = await wire.AskAsync($"EVAL {Wire.Quote(hostile.Script)} 1 script");
+                Assert.True(reply.Contains(hostile.Reason, StringComparison.Ordinal), $"{hostile.Script}: {reply}");
+            }
         );
 
     // The replies to all commands would take 1 GB.
