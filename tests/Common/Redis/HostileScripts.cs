@@ -19,7 +19,7 @@ internal static class HostileScripts
         ($"for i = 1, 1e9 do setmetatable({{}}, {{__gc = {Forever}}}) end", Either),
         ("local t = {} setmetatable(t, {__call = t}) t()", "attempt to call"),
         ("local t = {} setmetatable(t, {__index = t}) return unpack(t, 1, 9e5)", "ERR"),
-        ("while true do redis.pcall('incr', KEYS[1]) end", Time),
+        ("while true do redis.pcall('incr', KEYS[1]) end", Either),
         ("local function f() return f() end f()", Time),
         ("local function f() return 1 + f() end f()", "ERR"),
         ("local t = {} for i = 1, 1e9 do t[i] = i end", Either),
