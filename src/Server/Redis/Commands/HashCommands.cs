@@ -19,7 +19,7 @@ internal static class HashCommands
         new("hsetnx", 4, Write, SetIfAbsent, Pages | Grows),
         new("hincrby", 4, Write, Increment, Pages | Grows),
         new("hincrbyfloat", 4, Write, IncrementFloat, Pages | Grows),
-        new("hdel", -3, Write, Remove, Pages),
+        new("hdel", -3, Write, Remove, Pages | Removes),
         new("hget", 3, Read, static call => WriteValue(call, Open(call), call[2]), Pages),
         new("hmget", -3, Read, GetMany, Pages),
         new("hexists", 3, Read, static call => call.Reply.Integer(Open(call).Contains(call[2])), Pages),

@@ -27,8 +27,8 @@ internal static class ListCommands
         new("lpos", -3, Read, FindPositions, Pages),
         new("lset", 4, Write, Set, Pages | Grows),
         new("linsert", 5, Write, Insert, Pages | Grows),
-        new("ltrim", 4, Write, Trim, Pages),
-        new("lrem", 4, Write, Remove, Pages),
+        new("ltrim", 4, Write, Trim, Pages | Removes),
+        new("lrem", 4, Write, Remove, Pages | Removes),
     ];
 
     private static Collection Open(Call call) => call.Open(call.Key, ValueKind.List);

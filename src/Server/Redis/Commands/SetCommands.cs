@@ -15,7 +15,7 @@ internal static class SetCommands
     public static readonly CommandInfo[] Rows =
     [
         new("sadd", -3, Write, Add, Pages | Grows),
-        new("srem", -3, Write, Remove, Pages),
+        new("srem", -3, Write, Remove, Pages | Removes),
         new("spop", -2, Write, Pop, Pages | Removes),
         new("smove", 4, Write, Move, Pages, KeySpec.Two),
         new("scard", 2, Read, static call => Count(call, ValueKind.Set), Pages),

@@ -15,7 +15,7 @@ internal static class SortedSetCommands
     [
         new("zadd", -4, Write, static call => Add(call, AddOptions.None), Pages | Grows),
         new("zincrby", 4, Write, static call => Add(call, AddOptions.Increments), Pages | Grows),
-        new("zrem", -3, Write, Remove, Pages),
+        new("zrem", -3, Write, Remove, Pages | Removes),
         new("zpopmin", -2, Write, static call => Pop(call, Side.Left), Pages | Removes),
         new("zpopmax", -2, Write, static call => Pop(call, Side.Right), Pages | Removes),
         new("zmpop", -4, Write, PopFromFirstSet, Pages | Removes, KeySpec.CountedAt(1)),

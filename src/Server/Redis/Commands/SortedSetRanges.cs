@@ -31,9 +31,9 @@ internal static class SortedSetRanges
         new("zrevrangebylex", -4, Read, static call => Get(call, By.Name, Side.Right), Pages),
         new("zcount", 4, Read, static call => Count(call, By.Score), Pages),
         new("zlexcount", 4, Read, static call => Count(call, By.Name), Pages),
-        new("zremrangebyrank", 4, Write, static call => Remove(call, By.Rank), Pages),
-        new("zremrangebyscore", 4, Write, static call => Remove(call, By.Score), Pages),
-        new("zremrangebylex", 4, Write, static call => Remove(call, By.Name), Pages),
+        new("zremrangebyrank", 4, Write, static call => Remove(call, By.Rank), Pages | Removes),
+        new("zremrangebyscore", 4, Write, static call => Remove(call, By.Score), Pages | Removes),
+        new("zremrangebylex", 4, Write, static call => Remove(call, By.Name), Pages | Removes),
     ];
 
     // Returns the number of members to the left of a bound.

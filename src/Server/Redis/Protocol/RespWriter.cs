@@ -182,10 +182,10 @@ internal sealed class RespWriter(int protocol = 2)
         }
     }
 
-    /// <summary>Begins an array of pairs, which is flat in RESP2. Each pair begins with <see cref="Pair"/>.</summary>
-    public void Pairs(long count) => Array(Protocol == 3 ? count : 2 * count);
+    /// <summary>Begins an array whose elements may be pairs. RESP2 does not nest the pairs.</summary>
+    public void Elements(long count, bool arePairs) => Array(arePairs && Protocol == 2 ? 2 * count : count);
 
-    /// <summary>Begins one of the <see cref="Pairs"/>.</summary>
+    /// <summary>Begins a pair among the <see cref="Elements"/>.</summary>
     public void Pair() => Raw(Protocol == 3 ? "*2\r\n"u8 : []);
 
     private void WriteWithLength(char type, ReadOnlySpan<byte> value)
