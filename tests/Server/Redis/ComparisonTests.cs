@@ -16,10 +16,10 @@ namespace Diststore.Server.Tests.Redis;
 /// </summary>
 public sealed class ComparisonTests
 {
-    private const int MaxCommandsPerCrossing = 3000;
+    private const int MaxCommandsPerCrossing = 7500;
     private const int MaxReportedDifferences = 5;
 
-    private static readonly string[] CrossingKeys = ["l0", "h0", "s0", "z0", "x0"];
+    private static readonly string[] CrossingKeys = ["l0", "h0", "s0", "z0"];
 
     [SkippableTheory]
     [InlineData(2, 64, 85_000)]

@@ -20,7 +20,9 @@ internal sealed class RandomCommands(Random random, int members, double longShar
         GETEX K (PERSIST); GETEX K EXAT T (PERSIST); MSET K V K V (V); MSETNX K V K V; APPEND K V; SETRANGE K O V
         INCR K; DECR K; INCRBY K N; DECRBY K N; INCRBYFLOAT float I; INCRBYFLOAT K x; SETEX K -1 V; PSETEX K 0 V
         LCS K K (LEN) (IDX) (WITHMATCHLEN); LCS K K IDX MINMATCHLEN N; GETBIT K N; SETBIT K O 0|1|1|2
-        SETBIT K 70|200|511 1; SETRANGE K O ÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿ; BITCOUNT K (N); BITCOUNT K N N (BIT|BYTE)
+        SETBIT K 70|200|511 1
+        SETRANGE K O ÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿ; BITCOUNT K (N)
+        BITCOUNT K N N (BIT|BYTE)
         BITCOUNT K O 150|-9 BIT; BITPOS K 0|1|2 (N); BITPOS K 0|1 N N (BIT|BYTE|x); BITPOS K 0|1 O 150|-9 BIT
         BITOP AND|OR|XOR|NOT|x K K (K); BITFIELD_RO K GET W Q (SET_W_Q_1); BITFIELD K GET W Q (GET)
         BITFIELD K (OVERFLOW_SAT) SET|INCRBY W Q Y OVERFLOW WRAP|SAT|FAIL|FAIL|x SET|INCRBY W Q Y GET W Q
@@ -39,7 +41,8 @@ internal sealed class RandomCommands(Random random, int members, double longShar
 
     // LSET gets no huge index, because Redis 7.2 cuts that to 32 bits.
     private const string Lists = """
-        LPUSH|RPUSH|LPUSHX|RPUSHX L M; LPOP|RPOP L (O); LLEN L; LINDEX L N; LRANGE L N N; LRANGE L 0 -1; LSET L J|J|40|-40|x M
+        LPUSH|RPUSH|LPUSHX|RPUSHX L M; LPOP|RPOP L (O); LLEN L; LINDEX L N; LRANGE L N N; LRANGE L 0 -1
+        LSET L J|J|40|-40|x M
         LINSERT L BEFORE|AFTER|AFTER|x M M; LREM L N M; LPOS L M (RANK_J) (COUNT_O) (MAXLEN_J); LTRIM l1 N N
         LMOVE L L LEFT|RIGHT LEFT|RIGHT|RIGHT|x; RPOPLPUSH L L; LMPOP 2|2|2|0|3 L L LEFT|RIGHT (COUNT_O)
         """;
@@ -52,7 +55,8 @@ internal sealed class RandomCommands(Random random, int members, double longShar
 
     private const string Sets = """
         SADD S M (M); SREM S M M; SCARD S; SISMEMBER S M; SMISMEMBER S M M; 1:SMEMBERS S; SMOVE S S M
-        1:SINTER|SUNION|SDIFF S (S) (S); SINTERSTORE|SUNIONSTORE|SDIFFSTORE s1 S (S); SINTERCARD 2|2|2|0|3 S S (LIMIT_O)
+        1:SINTER|SUNION|SDIFF S (S) (S); SINTERSTORE|SUNIONSTORE|SDIFFSTORE s1 S (S)
+        SINTERCARD 2|2|2|0|3 S S (LIMIT_O)
         1:SSCAN S 0 COUNT 1000 (MATCH_G); SRANDMEMBER S 0|x; 1:SRANDMEMBER S 1000; SPOP S 0|-1; 1:SPOP s1 1000
         """;
 
@@ -73,7 +77,7 @@ internal sealed class RandomCommands(Random random, int members, double longShar
     private static readonly string[] AnyPhase = FormsOf(Strings, Keys, Lists, Hashes, Sets, SortedSets);
 
     private static readonly string[] Growing = FormsOf(
-        "LPUSH|RPUSH l0 {M}; HSET h0 {M_V|M}; SADD s0 {M}; ZADD z0 {D_M}; ZADD x0 {0_M}"
+        "LPUSH|RPUSH l0 {M}; HSET h0 stays 1 {M_V|M}; SADD s0 stays {M}; ZADD z0 {D_M}; ZADD x0 {0_M}"
     );
 
     private static readonly string[] Shrinking = FormsOf(
@@ -90,7 +94,7 @@ internal sealed class RandomCommands(Random random, int members, double longShar
     public static IEnumerable<string> Forms => [.. AnyPhase, .. Growing, .. Shrinking];
 
     /// <summary>Returns one command, a transaction, or a few commands in another database.</summary>
-    /// <param name="sent">The number of commands so far. The collections grow and shrink once in 1,000 commands.</param>
+    /// <param name="sent">The number of commands so far. Collections grow and shrink once in 1,000 commands.</param>
     public IEnumerable<Drawn> Draw(int sent)
     {
         int dice = random.Next(100);
@@ -152,7 +156,7 @@ internal sealed class RandomCommands(Random random, int members, double longShar
                 : word.ToLowerInvariant() + Pick("0", "0", "1"),
             "P" => Pick("p0", "p1"),
             "M" => MemberOf(random.Next(members)),
-            "A" => string.Join(' ', Enumerable.Range(0, members).Where(_ => random.Next(members) > 2).Select(MemberOf)),
+            "A" => string.Join(' ', Enumerable.Range(0, members).Select(MemberOf)),
             "R" => Between(0, 1_000_000),
             "V" => Pick("", "x", "hello", "7", "-1", "07", "\r\n\u0080"),
 

@@ -27,7 +27,7 @@ internal static class Glob
 
     /// <summary>
     /// Returns whether the whole text matches. Only the last <c>*</c> is tried again, so no pattern takes exponential
-    /// time. A text of megabytes can still take seconds, so a command passes <paramref name="keys"/> for its time limit.
+    /// time. A text of megabytes can still take seconds, so a command passes <paramref name="keys"/> for its limit.
     /// </summary>
     public static bool Matches(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> text, KeySpace? keys = null)
     {

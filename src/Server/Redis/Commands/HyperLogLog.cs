@@ -80,7 +80,7 @@ internal sealed class HyperLogLog
         return value;
     }
 
-    /// <summary>Returns the estimate of Ertl, "New cardinality estimation algorithms for HyperLogLog sketches".</summary>
+    /// <summary>Returns the estimate of the number of elements (Ertl, 2017).</summary>
     public long Estimate()
     {
         const double Alpha = 0.721347520444481703680; // 1 / (2 ln 2)
