@@ -130,7 +130,7 @@ internal sealed class StoreScanner(
             bool isPageFull = heads.Count >= scan.MaxKeys || (heads.Count > 0 && pageBytes >= scan.MaxBytes);
             if (isPageFull || scannedRows >= HeadScan.MaxRows || readBytes >= MaxScanBytes)
             {
-                return new HeadPage(heads.DrainToImmutable(), lastKey, state.Applied);
+                return new HeadPage(heads.DrainToImmutable(), lastKey, state.Applied, scannedRows);
             }
 
             scannedRows++;
@@ -145,7 +145,7 @@ internal sealed class StoreScanner(
             }
         }
 
-        return new HeadPage(heads.DrainToImmutable(), Next: null, state.Applied);
+        return new HeadPage(heads.DrainToImmutable(), Next: null, state.Applied, scannedRows);
     }
 
     public ChangePage ReadChanges(long since, int maxBytes)

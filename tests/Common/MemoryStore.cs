@@ -686,7 +686,7 @@ public sealed class MemoryStore : IStore
         {
             if (heads.Count >= scan.MaxKeys || rows >= HeadScan.MaxRows || (heads.Count > 0 && bytes >= scan.MaxBytes))
             {
-                return new HeadPage(heads.DrainToImmutable(), scanned, _state.Applied);
+                return new HeadPage(heads.DrainToImmutable(), scanned, _state.Applied, rows);
             }
 
             rows++;
@@ -701,7 +701,7 @@ public sealed class MemoryStore : IStore
             }
         }
 
-        return new HeadPage(heads.DrainToImmutable(), null, _state.Applied);
+        return new HeadPage(heads.DrainToImmutable(), null, _state.Applied, rows);
     }
 
     private static ArraySegment<string> KeysAfter(string[] sorted, string? after)

@@ -82,6 +82,11 @@ internal static class CollectionValues
             return null;
         }
 
+        if (kind == ValueKind.SortedSet && !trees[1].Page.Items.TrueForAll(IsIndexRow))
+        {
+            return null;
+        }
+
         int minKeyBytes = PrefixBytesOf(kind);
         return trees[0].Page.Items.TrueForAll(item => item.Key.Length >= minKeyBytes) ? trees : null;
     }
@@ -127,6 +132,9 @@ internal static class CollectionValues
         json.Flush();
         return buffer.WrittenSpan.ToArray();
     }
+
+    // Any other row would fail each step of the index's cleaning, and so hold up the due rows of other keys.
+    private static bool IsIndexRow(Item item) => item.Key.Length >= HashBytes && item.Value.Length == ScoreBytes;
 
     private static int PrefixBytesOf(ValueKind kind) =>
         kind switch

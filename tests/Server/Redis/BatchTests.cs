@@ -104,6 +104,19 @@ public sealed class BatchTests
     }
 
     [Fact]
+    public void A_due_row_that_fails_is_postponed()
+    {
+        string key = InternalKeys.DueRow("tree", "cut");
+        _entries[key] = new Entry(key, [0x80], ContentType: null, new LogPosition(1, 1), _time.GetUtcNow());
+
+        WaitingWrite step = Evaluate(Transaction.OfRun([Command.OfDueRow(key)], token: null, Command.MaxBytes))[0];
+
+        Assert.StartsWith("-", ReplyOf(step), StringComparison.Ordinal);
+        Assert.False(_entries[key].HasExpired(_time.GetUtcNow()));
+        Assert.False(_entries[key].IsTombstone);
+    }
+
+    [Fact]
     public void A_record_keeps_removed_elements_even_if_it_must_save_room()
     {
         string element = new('e', 100_000);
@@ -118,6 +131,33 @@ public sealed class BatchTests
         Assert.Contains(element, Encoding.ASCII.GetString(replay.Replies[1]!), StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("RPUSH key e", "'ltrim','key',1,0")]
+    [InlineData("RPUSH key e", "'lrem','key',0,'e'")]
+    [InlineData("SADD key e", "'srem','key','e'")]
+    [InlineData("HSET key e 1", "'hdel','key','e'")]
+    [InlineData("ZADD key 1 e", "'zrem','key','e'")]
+    [InlineData("ZADD key 1 e", "'zremrangebyscore','key',0,1")]
+    public void A_record_keeps_the_reply_of_a_script_that_has_removed_elements(string fill, string removal)
+    {
+        Ask(fill);
+        _usage = new StoreUsage { ShortIdempotency = new IdempotencyUsage { IsHalfFull = true } };
+        Transaction run = Run($"EVAL redis.call({removal});return'e' 0");
+        Evaluate(run);
+
+        Assert.Equal("$1\r\ne\r\n"u8.ToArray(), Evaluate(run)[0].Evaluation!.Run!.Replies[0]);
+    }
+
+    [Fact]
+    public void A_sorted_set_with_a_forged_index_is_malformed()
+    {
+        // The first tree has the member "a". The index has a row without a hash and a score.
+        byte[] value = Convert.FromHexString("000000010980000000000000006100" + "000000010000");
+        Evaluate(Transaction.Of(new Write("key", value, "application/vnd.diststore.zset")));
+
+        Assert.Equal($"-{Errors.Malformed}", Ask("ZCARD key"));
+    }
+
     [Fact]
     public void A_pop_is_refused_if_its_record_has_no_room()
     {
@@ -126,6 +166,18 @@ public sealed class BatchTests
 
         Assert.Equal(WriteOutcome.Busy, Evaluate(Run("LPOP list"))[0].Evaluation!.Status);
         Assert.Empty(_batch);
+    }
+
+    [Fact]
+    public void Scanned_tombstones_count_as_read()
+    {
+        string[] keys = [.. Enumerable.Range(0, 1000).Select(static number => $"k{number}")];
+        Ask($"MSET {string.Join(" x ", keys)} x");
+        Ask($"DEL {string.Join(' ', keys)}");
+
+        string reply = Ask("EVAL for\ti=1,300\tdo\tredis.call('scan',0)end 0");
+
+        Assert.Contains("it reads more than 32 MiB", reply, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -18,6 +18,6 @@ public sealed partial class DocumentationTests
         );
     }
 
-    [GeneratedRegex("`([A-Z]+)`")]
+    [GeneratedRegex("`([A-Z_]+)`")]
     private static partial Regex Name();
 }

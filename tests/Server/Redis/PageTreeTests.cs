@@ -164,7 +164,7 @@ public sealed class PageTreeTests
         while (_keys.Changes.FirstOrDefault(IsDueRow) is { } row)
         {
             _keys.BeginCommand();
-            DueRows.DoNextStep(_keys, row.Key, PageBytes);
+            DueRows.DoNextStep(_keys, row.Key, row.Value!, PageBytes);
             _dueSteps++;
         }
 

@@ -173,7 +173,7 @@ public sealed class ScriptFunctionTests
     [Fact]
     public void A_table_does_not_grow_to_a_size_at_which_colliding_keys_take_long() =>
         Assert.Contains(
-            "a table has more than 32768 keys",
+            "a table has more than 16384 keys",
             Run("local t = {} for i = 1, (1 << 17) + 1 do t[i * ((1 << 18) - 1)] = 1 end"),
             StringComparison.Ordinal
         );
@@ -188,7 +188,7 @@ public sealed class ScriptFunctionTests
             cjson.decode('{' .. table.concat(fields, ',') .. '}')
             """;
 
-        Assert.Contains("a table has more than 32768 keys", Run(Script), StringComparison.Ordinal);
+        Assert.Contains("a table has more than 16384 keys", Run(Script), StringComparison.Ordinal);
     }
 
     // The table is nearly full, so it is rebuilt for every few elements that move. No hook runs in between.

@@ -130,6 +130,10 @@ public sealed class KeySpace
             AddReadBytes(head.SizeBytes);
         }
 
+        // The time of a scan does not count, so its tombstones must. Otherwise a script could scan them for minutes.
+        int tombstones = page.ScannedRows - page.Heads.Length;
+        AddReadBytes(tombstones * Entry.OverheadBytes);
+
         var keys = new SortedSet<string>(_stored.Keys.Concat(_changed.Keys).Where(IsInPage), KeyOrder.Instance);
         return page with { Heads = [.. keys.Select(Find).OfType<EntryHead>()] };
 

@@ -308,7 +308,8 @@ public sealed record HeadScan(
 /// <param name="Heads">The heads. A page can be empty although keys follow.</param>
 /// <param name="Next">The last key scanned, to continue after; <see langword="null"/> if no keys follow.</param>
 /// <param name="Applied">The applied position at the time of the scan.</param>
-public sealed record HeadPage(ImmutableArray<EntryHead> Heads, string? Next, LogPosition Applied);
+/// <param name="ScannedRows">The number of rows that were read, including tombstones and expired entries.</param>
+public sealed record HeadPage(ImmutableArray<EntryHead> Heads, string? Next, LogPosition Applied, int ScannedRows = 0);
 
 /// <summary>Entries of many keys.</summary>
 /// <param name="Entries">The entries in the order of the keys; <see langword="null"/> for a key without a row.</param>

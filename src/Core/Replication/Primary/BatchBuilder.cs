@@ -282,8 +282,10 @@ internal sealed class BatchBuilder(
         }
 
         // BatchPlanner loads a stored value only if it has the expected length. So a value that was not loaded cannot
-        // equal the expected one.
-        return states[condition.Key].Value is { } current && current.AsSpan().SequenceEqual(expected);
+        // equal the expected one. The stored value of a paged key is empty, but its collection is not.
+        KeyState state = states[condition.Key];
+        bool isPaged = PagedValues.TreeOf(state.Live?.ContentType) is not null;
+        return !isPaged && state.Value is { } current && current.AsSpan().SequenceEqual(expected);
     }
 
     private bool Holds(string key, Condition condition) => condition.Holds(states[key].Live?.Version);

@@ -29,8 +29,11 @@ internal sealed class WaitingWrite(
     /// </summary>
     public LogPosition? ExpiredVersion => expiredVersion;
 
+    /// <summary>The time that the evaluation will probably take, if that is long; otherwise zero.</summary>
+    public TimeSpan ExpectedTime { get; set; } = transaction.ClientTime;
+
     /// <summary>True if the write will probably take long to evaluate.</summary>
-    public bool IsSlow => transaction.ClientTime > TimeSpan.Zero;
+    public bool IsSlow => ExpectedTime > TimeSpan.Zero;
 
     public Task<WriteReply> Reply => _reply.Task;
 

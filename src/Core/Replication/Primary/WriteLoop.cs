@@ -36,6 +36,8 @@ internal sealed class WriteLoop(
     private static readonly TimeSpan MaxEvaluationTime = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan EvaluationPause = TimeSpan.FromMilliseconds(1);
 
+    private static readonly TimeSpan SlowScriptTime = TimeSpan.FromMilliseconds(50);
+
     private readonly WriteQueue _queue = new();
     private readonly AsyncCondition _changed = new();
     private InFlightBatch? _inFlight;
@@ -272,7 +274,7 @@ internal sealed class WriteLoop(
 
         // The writes that did not fit return to the queue. This is safe only because IsCurrent has just shown that
         // the role has not ended: after the end of the role, nothing would answer a queued write.
-        _queue.PutBack(writes.Where(static write => write.Evaluation is null));
+        ReturnToQueue(writes);
         writes.RemoveAll(static write => write.Evaluation is null);
         Batch? batch = evaluated.Batch;
         if (batch is null)
@@ -365,6 +367,27 @@ internal sealed class WriteLoop(
         }
 
         return new EvaluatedBatch(view, logEnd, builder.ToBatch(), [.. keys.Messages]);
+    }
+
+    // Returns the writes that were not evaluated to the queue. If a slow script has ended the batch, the scripts behind
+    // it count as slow too. Otherwise many new clients with endless scripts would all come before the other writes.
+    private void ReturnToQueue(List<WaitingWrite> writes)
+    {
+        WaitingWrite? last = writes.FindLast(static write => write.Evaluation?.Run is not null);
+        TimeSpan lastTime = last?.Evaluation!.Run!.Times?.LastOrDefault() ?? TimeSpan.Zero;
+        foreach (WaitingWrite write in writes.Where(static write => write.Evaluation is null))
+        {
+            bool becomesSlow = lastTime > SlowScriptTime && !write.IsSlow && write.Transaction.HasScript;
+            if (becomesSlow)
+            {
+                write.ExpectedTime = lastTime;
+            }
+
+            if (!becomesSlow || !_queue.TryAdd(write))
+            {
+                _queue.PutBack([write]);
+            }
+        }
     }
 
     private bool IsCurrent(EvaluatedBatch evaluated) =>

@@ -4,7 +4,7 @@ namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
 /// Writes that wait to be ordered, in three queues: short writes, long ones, which have more than
-/// <see cref="Write.LongWriteBytes"/> bytes, and slow ones, which have a <see cref="Transaction.ClientTime"/>. Node
+/// <see cref="Write.LongWriteBytes"/> bytes, and slow ones, which have a <see cref="WaitingWrite.ExpectedTime"/>. Node
 /// scheduler only.
 /// </summary>
 /// <remarks>
@@ -75,7 +75,7 @@ internal sealed class WriteQueue
 
         if (write.IsSlow)
         {
-            _slowWrites.Enqueue(write, _virtualTime + write.Transaction.ClientTime);
+            _slowWrites.Enqueue(write, _virtualTime + write.ExpectedTime);
         }
         else
         {

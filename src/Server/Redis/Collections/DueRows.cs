@@ -36,13 +36,8 @@ internal static class DueRows
     }
 
     /// <summary>Does the next step of a due row's work.</summary>
-    public static void DoNextStep(KeySpace keys, string key, int pageBytes)
+    public static void DoNextStep(KeySpace keys, string key, byte[] row, int pageBytes)
     {
-        if (!InternalKeys.IsDueRow(key) || keys.ValueOf(key) is not { } row)
-        {
-            return;
-        }
-
         // The step stores the row again if work is left.
         keys.DeleteExisting(key);
         (string treeId, string work) = InternalKeys.ReadDueRow(key);

@@ -109,7 +109,8 @@ internal sealed class SortedSet(Collection collection)
             collection.Index.Save();
         }
 
-        return next;
+        // An HTTP client can store an index that is out of order. The cleaning must still end.
+        return next > cursor ? next : 0;
     }
 
     /// <inheritdoc cref="Collection.Save"/>

@@ -44,7 +44,10 @@ internal enum CommandTraits
     /// <summary>It can store more. It is refused if the data is nearly at its quota.</summary>
     Grows = 2,
 
-    /// <summary>Its reply has the elements that it removes, so the reply is never dropped.</summary>
+    /// <summary>
+    /// It removes elements. Its reply, or that of its script or transaction, may be their only copy, so it is never
+    /// dropped.
+    /// </summary>
     Removes = 4,
 
     /// <summary>It can take long, read pages or use chance.</summary>

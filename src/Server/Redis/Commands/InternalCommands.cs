@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
 using Diststore.Server.Redis.Collections;
 using Diststore.Server.Redis.Protocol;
 
@@ -12,6 +13,8 @@ internal static class InternalCommands
 {
     private const byte LiteralName = 0;
     private const byte DeleteName = 1;
+
+    private static readonly TimeSpan DueRowRetryPause = TimeSpan.FromMinutes(1);
 
     /// <summary>Returns a part of a transaction whose reply is known already, such as that of PING.</summary>
     public static Command Literal(byte[] reply)
@@ -44,10 +47,37 @@ internal static class InternalCommands
                 reply.Integer(command.Keys.Count(keys.Delete));
                 return true;
             case Command.DueRowName:
-                DueRows.DoNextStep(keys, command.Keys[0], pageBytes);
+                DoOrPostpone(command.Keys[0], keys, reply, pageBytes);
                 return true;
             default:
                 return false;
+        }
+    }
+
+    // A due row that fails again and again, as on a damaged page, must not hold up the other rows and the expiries.
+    private static void DoOrPostpone(string dueRow, KeySpace keys, RespWriter reply, int pageBytes)
+    {
+        if (!InternalKeys.IsDueRow(dueRow) || keys.ValueOf(dueRow) is not { } work)
+        {
+            return;
+        }
+
+        keys.BeginStep();
+        try
+        {
+            DueRows.DoNextStep(keys, dueRow, work, pageBytes);
+            keys.EndStep();
+        }
+        catch (Exception exception)
+        {
+            keys.UndoStep();
+            if (exception is StoreFailedException or ObjectDisposedException)
+            {
+                throw;
+            }
+
+            keys.Put(dueRow, work, expiresAt: keys.Now + DueRowRetryPause);
+            reply.Error(exception.Message);
         }
     }
 }

@@ -20,8 +20,8 @@ internal static class KeyCommands
         new("exists", -2, Read, CountExisting, KeySpec: KeySpec.All),
         new("touch", -2, Read, CountExisting, KeySpec: KeySpec.All),
         new("type", 2, Read, TypeOf),
-        new("del", -2, Write, Delete, KeySpec: KeySpec.All),
-        new("unlink", -2, Write, Delete, KeySpec: KeySpec.All),
+        new("del", -2, Write, Delete, Removes, KeySpec.All),
+        new("unlink", -2, Write, Delete, Removes, KeySpec.All),
         new("rename", 3, Write, Rename, ReadsValues, KeySpec.Two),
         new("renamenx", 3, Write, RenameIfAbsent, ReadsValues, KeySpec.Two),
         new("move", 3, Write, MoveToDatabase, ReadsValues, new KeySpec(First: 1, Count: 2, Step: 0))

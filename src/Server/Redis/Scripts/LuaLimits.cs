@@ -20,9 +20,9 @@ internal sealed class LuaLimits
 
     /// <summary>
     /// The keys of one table, apart from the elements of a list. If a table grows, one instruction inserts all its keys
-    /// again. A script can choose numbers that all collide then: 131,072 of them take half a minute.
+    /// again. A script can choose numbers that all collide then: 32,768 of them take 1.5 s.
     /// </summary>
-    public const int MaxTableKeys = 1 << 15;
+    public const int MaxTableKeys = 1 << 14;
 
     /// <summary>The time of a script, or of all scripts in a transaction.</summary>
     public static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(200);
@@ -83,6 +83,12 @@ internal sealed class LuaLimits
         _bytesBefore = Bytes;
         CheckEvery(MaxInstructionsBetweenChecks);
     }
+
+    /// <summary>
+    /// Leaves the time of a command out of the script's time. Otherwise a job queue could not move a thousand jobs on a
+    /// slow machine. <see cref="KeySpace.MaxTime"/> limits both together.
+    /// </summary>
+    public void LeaveOut(TimeSpan commandTime) => _beganAt += commandTime;
 
     /// <summary>Ends a script.</summary>
     public void End()
@@ -192,7 +198,7 @@ internal sealed class LuaLimits
         CheckTime();
 
         // A new block without a type is the buffer of a userdata, or has the places for 2^n keys of a table. A list
-        // that is created with exactly 3 * 2^n elements has such a size too, so it is refused from 98,304 on.
+        // that is created with exactly 3 * 2^n elements has such a size too, so it is refused from 49,152 on.
         (long keys, long rest) = Math.DivRem(size, TableKeyBytes);
         bool isForKeys = type == LuaType.Nil && _lastCreated != LuaType.UserData && rest == 0 && long.IsPow2(keys);
         if (_isInLua && isForKeys && keys > MaxTableKeys)

@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Entries;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
 using KeraLua;
@@ -165,15 +166,19 @@ internal sealed class LuaSandbox
     {
         _callReply.Clear();
         _callReply.Protocol = (int)_lua.ToInteger(1);
+        KeySpace keys = _calls!.KeySpace;
+        TimeSpan beganAt = keys.Clock.Read();
         try
         {
-            _calls!.Execute(_values.ReadArguments(first: 2), _callReply);
+            _calls.Execute(_values.ReadArguments(first: 2), _callReply);
         }
         catch (CommandException error)
         {
             _callReply.Error(error.Message);
         }
 
+        _limits.LeaveOut(keys.Clock.Read() - beganAt);
+        keys.CheckTime();
         ReadOnlySpan<byte> reply = _callReply.Written.Span;
         bool isError = reply[0] == '-';
         _values.PushReply(ref reply);

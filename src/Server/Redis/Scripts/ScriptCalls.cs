@@ -36,6 +36,8 @@ internal sealed class ScriptCalls(Call script, bool isReadOnly, bool ignoresQuot
     private readonly int _writesBefore = script.Keys.WriteCount;
     private ScriptScope _scope = script.Command.Scope!;
 
+    public KeySpace KeySpace => script.Keys;
+
     /// <summary>Evaluates a command and writes its reply, or throws <see cref="CommandException"/>.</summary>
     public void Execute(byte[][] arguments, RespWriter reply)
     {
