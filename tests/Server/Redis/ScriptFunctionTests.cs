@@ -199,7 +199,7 @@ public sealed class ScriptFunctionTests
             local t = {}
             for i = 19, 0, -1 do t[1 << i] = 1 end
             t[5], t[9] = 1, 1
-            for i = 1, 32766 - 17 do t[16 * i + 1 + i * i % 13] = 1 end
+            for i = 1, 16382 - 17 do t[16 * i + 1 + i * i % 13] = 1 end
             table.insert(t, 1, 1)
             """;
 
