@@ -34,7 +34,7 @@ internal sealed class RandomCommands(Random random, int members, double longShar
         COPY l0 l1 REPLACE; COPY h0 h1 REPLACE; COPY s0 s1 REPLACE; COPY z0|x0 z1 REPLACE; RENAME l1|h1|s1|z1 K
         COPY C a DB 1|1|16|x (REPLACE); MOVE K 0|1|1|16|x; EXPIREAT K T (NX) (XX) (GT) (LT); PEXPIREAT K U (GT)
         EXPIREAT C 4000000000; EXPIRE K -5; PEXPIRE K 0|x; PERSIST K|C; EXPIRETIME K|C; PEXPIRETIME K|C
-        TTL none; PTTL none; PING (V); ECHO V; GET; NOSUCH N; WATCH K|C; UNWATCH; EXEC; DISCARD
+        TTL none; PTTL none; PING (V); ECHO V; GET; NOSUCH N; WATCH none; UNWATCH; EXEC; DISCARD
         EVAL return(redis.pcall('append',KEYS[1],7)) 1 K; EVAL return(ARGV[1]) N K
         EVAL return(redis.call('rpush',KEYS[1],ARGV[1])+redis.call('lrem',KEYS[1],-1,ARGV[1])) 1 l0 M
         """;
@@ -105,7 +105,10 @@ internal sealed class RandomCommands(Random random, int members, double longShar
                 .GetItems(AnyPhase, 4)
                 .Select(Expand)
                 .Where(static part => part.GroupSize == 0);
-            return [new("MULTI"), .. parts, Expand("EXEC|EXEC|EXEC|DISCARD")];
+
+            // Redis also aborts after some writes that change nothing, such as LTRIM 0 -1. Those must not follow WATCH.
+            Drawn[] watch = [Expand("WATCH a|s0"), Expand(Pick("APPEND a x", "DEL a", "SADD s0 M", "SREM s0 M"))];
+            return [.. watch, new("MULTI"), .. parts, Expand("EXEC|EXEC|EXEC|DISCARD")];
         }
 
         if (dice == 1)
