@@ -252,7 +252,8 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
             return new SnapshotReply(SnapshotStatus.Read, entries, "p");
         };
 
-        // The first reads have a call each. The twelve reads behind them form one batch, and ten fit into its first call.
+        // The first reads have a call each. The twelve reads behind them form one batch, and ten fit into its first
+        // call.
         string[][] firstReads = [.. Enumerable.Range(0, BatchLimits.MaxConcurrentCalls).Select(KeysOfFirstRead)];
         string[][] reads = [.. firstReads, .. Enumerable.Range(0, 12).Select(KeysOfRead)];
         Task<MultiGetResult>[] results = [.. reads.Select(keys => ReadAsync(new ReadOptions(IsStrong: true), keys))];

@@ -10,14 +10,7 @@ public sealed class StatementTests
 {
     private const int MaxLinesPerMethod = 80;
 
-    private static readonly string[] Exempt =
-    [
-        "/bin/",
-        "/obj/",
-        "/Redis/Commands/",
-        "/Redis/Scripts/",
-        "/CollectionValues.cs",
-    ];
+    private static readonly string[] Exempt = ["/bin/", "/obj/"];
 
     [Fact]
     public void Methods_are_short_and_assignments_are_statements()

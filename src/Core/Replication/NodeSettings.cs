@@ -95,7 +95,7 @@ public sealed record NodeSettings
     /// </summary>
     public ICommandEvaluator? Commands { get; init; }
 
-    /// <summary>Evaluates the batches with long commands. If null, the node's scheduler does that.</summary>
+    /// <summary>Evaluates the batches with heavy commands. If null, the node's scheduler does that.</summary>
     public ICommandThread? CommandThread { get; init; }
 
     /// <summary>The URL of the node's HTTP API, for operators.</summary>

@@ -88,7 +88,9 @@ internal sealed class RoleManager
     /// <summary>Called after the data that this node serves may have changed.</summary>
     public Action? OnDataChanged { get; set; }
 
-    /// <summary>Called at the primary with the messages that the commands of a committed batch have published.</summary>
+    /// <summary>
+    /// Called at the primary with the messages that the commands of a committed batch have published.
+    /// </summary>
     public required Action<Message[]> OnPublished { get; init; }
 
     /// <summary>Called after this node has begun to act in a new view.</summary>

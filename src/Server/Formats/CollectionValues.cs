@@ -56,7 +56,9 @@ internal static class CollectionValues
     /// <summary>Returns the media type of a collection that is not paged.</summary>
     public static string MediaTypeOf(ValueKind kind) => MediaTypes[(int)kind];
 
-    /// <summary>Returns the number of trees of a collection. A sorted set has a second one, from member to score.</summary>
+    /// <summary>
+    /// Returns the number of trees of a collection. A sorted set has a second one, from member to score.
+    /// </summary>
     public static int TreeCountOf(ValueKind kind) => kind == ValueKind.SortedSet ? 2 : 1;
 
     /// <summary>Reads the trees of a collection that is not paged. Returns null if the value is malformed.</summary>

@@ -113,7 +113,9 @@ internal sealed class Page(int height)
         }
     }
 
-    /// <summary>Replaces some items of a leaf by at most one item. The cost does not grow with the leaf's size.</summary>
+    /// <summary>
+    /// Replaces some items of a leaf by at most one item. The cost does not grow with the leaf's size.
+    /// </summary>
     public void Splice(int index, int removeCount, Item? inserted)
     {
         for (int i = index; i < index + removeCount; i++)

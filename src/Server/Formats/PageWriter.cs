@@ -1,6 +1,8 @@
 namespace Diststore.Server.Formats;
 
-/// <summary>Writes the fields of pages: numbers that are not negative, as LEB128, and bytes with their length.</summary>
+/// <summary>
+/// Writes the fields of pages: numbers that are not negative, as LEB128, and bytes with their length.
+/// </summary>
 internal sealed class PageWriter
 {
     private const int MaxNumberBytes = 9;

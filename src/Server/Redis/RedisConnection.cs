@@ -382,8 +382,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         _services.Stats.CollectAllIfDue(_tracked);
     }
 
-    // If the client has gone or the host is stopping, the waiting commands may still run for ClusterCalls.MaxWait, and the
-    // rest is then dropped. Otherwise these commands could keep their memory, and delay a stop, for hours.
+    // If the client has gone or the host is stopping, the waiting commands may still run for ClusterCalls.MaxWait, and
+    // the rest is then dropped. Otherwise these commands could keep their memory, and delay a stop, for hours.
     private void DropCommandsIfClosingTakesTooLong()
     {
         bool isEnding = _hasOutputEnded || _stopping.IsCancellationRequested;

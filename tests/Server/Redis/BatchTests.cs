@@ -272,7 +272,9 @@ public sealed class BatchTests
 
     private void DoDueWork()
     {
-        while (_entries.Values.FirstOrDefault(static row => !row.IsTombstone && InternalKeys.IsDueRow(row.Key)) is { } due)
+        while (
+            _entries.Values.FirstOrDefault(static row => !row.IsTombstone && InternalKeys.IsDueRow(row.Key)) is { } due
+        )
         {
             Transaction step = Transaction.OfRun([Command.OfDueRow(due.Key)], token: null, Command.MaxBytes);
             Assert.Equal("", ReplyOf(Evaluate(step)[0]));

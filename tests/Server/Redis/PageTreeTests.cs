@@ -84,8 +84,8 @@ public sealed class PageTreeTests
     public void A_sorted_set_has_the_members_of_its_model(int seed)
     {
         var random = new Random(seed);
-        var comparer = Comparer<(int Score, string Name)>.Create(static (a, b) =>
-            a.Score != b.Score ? a.Score.CompareTo(b.Score) : string.CompareOrdinal(a.Name, b.Name)
+        var comparer = Comparer<(int Score, string Name)>.Create(
+            static (a, b) => a.Score != b.Score ? a.Score.CompareTo(b.Score) : string.CompareOrdinal(a.Name, b.Name)
         );
         List<(int Score, string Name)> model = [];
         List<string> formerNames = ["none"];
@@ -127,7 +127,10 @@ public sealed class PageTreeTests
             if (step % 100 == 50)
             {
                 set = new SortedSet(Open(ValueKind.SortedSet));
-                Assert.Equal(model, set.Read(rank: 0, set.Count).Select(member => ((int)member.Score, TextOf(member.Name))));
+                Assert.Equal(
+                    model,
+                    set.Read(rank: 0, set.Count).Select(member => ((int)member.Score, TextOf(member.Name)))
+                );
                 Assert.Equal(model.Count(member => member.Score <= 0), set.RankOf(0, includesEqual: true));
                 CheckPages(ValueKind.SortedSet);
                 Assert.False(Open(ValueKind.SortedSet).HasStaleRows);

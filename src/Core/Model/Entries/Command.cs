@@ -31,7 +31,7 @@ public sealed record Command(
     [property: Id(3)] int Protocol = 2,
     [property: Id(4)] Command[]? Parts = null,
     [property: Id(5)] LogPosition[]? Versions = null,
-    [property: Id(6)] CommandWork Work = CommandWork.Short,
+    [property: Id(6)] CommandWork Work = CommandWork.Light,
     [property: Id(7)] ScriptScope? Scope = null
 )
 {
@@ -90,11 +90,13 @@ public sealed record Command(
         }
     }
 
-    /// <summary>Returns the command that does the next step of a due row's work. Its reply is empty, or an error.</summary>
+    /// <summary>
+    /// Returns the command that does the next step of a due row's work. Its reply is empty, or an error.
+    /// </summary>
     public static Command OfDueRow(string key)
     {
         byte[] name = [DueRowName];
-        return new Command([name], [key], ReadsValues: true, Work: CommandWork.Long);
+        return new Command([name], [key], ReadsValues: true, Work: CommandWork.Heavy);
     }
 
     /// <summary>Returns the sum of the commands' <see cref="SizeBytes"/>.</summary>
@@ -126,10 +128,10 @@ public sealed record Command(
 public enum CommandWork
 {
     /// <summary>Little work on the keys that the command names.</summary>
-    Short = 0,
+    Light = 0,
 
     /// <summary>Work that can take long or wait for the disk, and so needs the <see cref="ICommandThread"/>.</summary>
-    Long = 1,
+    Heavy = 1,
 
     /// <summary>Work of the interpreter. A script could crash it, so a script is never sent to two primaries.</summary>
     Script = 2,
@@ -152,7 +154,7 @@ public sealed record ScriptScope([property: Id(0)] int Database, [property: Id(1
 /// neither an entry nor a tombstone has the version zero.
 /// </param>
 /// <param name="OtherChanges">The keys that scripts have changed although no command of the run names them.</param>
-/// <param name="Times">The time that each evaluated command took; null if the batch had only short commands.</param>
+/// <param name="Times">The time that each evaluated command took; null if the batch had only light commands.</param>
 [GenerateSerializer, Immutable, Alias("diststore.runresult")]
 public sealed record RunResult(
     [property: Id(0)] byte[]?[] Replies,
@@ -165,13 +167,17 @@ public sealed record RunResult(
 public interface ICommandEvaluator
 {
     /// <summary>Evaluates a command, and returns its reply.</summary>
-    /// <exception cref="Stores.StoreFailedException">The store cannot be read. All other errors are replies.</exception>
+    /// <exception cref="Stores.StoreFailedException">
+    /// The store cannot be read. All other errors are replies.
+    /// </exception>
     byte[] Evaluate(Command command, KeySpace keys);
 }
 
-/// <summary>The thread that evaluates the batches with long commands, so that they do not block the node.</summary>
+/// <summary>The thread that evaluates the batches with heavy commands, so that they do not block the node.</summary>
 public interface ICommandThread
 {
-    /// <summary>Runs the evaluation of a batch. If <paramref name="clock"/> shows no progress, the process ends.</summary>
+    /// <summary>
+    /// Runs the evaluation of a batch. If <paramref name="clock"/> shows no progress, the process ends.
+    /// </summary>
     Task RunAsync(Action evaluate, CommandClock clock);
 }

@@ -30,7 +30,9 @@ public sealed class CommandClock(TimeProvider time)
     /// <summary>True while the evaluation waits for the store.</summary>
     public bool IsWaitingForDisk => _isWaitingForDisk;
 
-    /// <summary>The time of the current command's finished scripts. The scripts of a transaction share a limit.</summary>
+    /// <summary>
+    /// The time of the current command's finished scripts. The scripts of a transaction share a limit.
+    /// </summary>
     public TimeSpan ScriptTime { get; set; }
 
     /// <summary>Returns the time of the current command so far.</summary>

@@ -54,7 +54,7 @@ public sealed class KeySpace
     /// <summary>Measures the time of the current command.</summary>
     public CommandClock Clock { get; }
 
-    /// <summary>The source of chance, for commands that are not <see cref="CommandWork.Short"/>.</summary>
+    /// <summary>The source of chance, for commands that are not <see cref="CommandWork.Light"/>.</summary>
     public Random Random { get; }
 
     /// <summary>The maximum length of a string, in bytes.</summary>
@@ -170,7 +170,9 @@ public sealed class KeySpace
         return $"{FirstPosition.Epoch:x}.{FirstPosition.Sequence:x}.{_idCount:x}";
     }
 
-    /// <summary>Returns the id for a new tree. If no root has it at the end of the batch, the tree is dropped.</summary>
+    /// <summary>
+    /// Returns the id for a new tree. If no root has it at the end of the batch, the tree is dropped.
+    /// </summary>
     public string NewTreeId()
     {
         _newTrees.Add(NewId());

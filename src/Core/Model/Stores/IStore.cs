@@ -119,7 +119,9 @@ public interface IStore : IAsyncDisposable
     /// <summary>Reads like <see cref="ReadAsync"/>, but blocks. For the <see cref="ICommandThread"/> only.</summary>
     Entry? Read(string key);
 
-    /// <summary>Scans like <see cref="ScanHeadsAsync"/>, but blocks. For the <see cref="ICommandThread"/> only.</summary>
+    /// <summary>
+    /// Scans like <see cref="ScanHeadsAsync"/>, but blocks. For the <see cref="ICommandThread"/> only.
+    /// </summary>
     HeadPage ScanHeads(HeadScan scan);
 
     /// <summary>

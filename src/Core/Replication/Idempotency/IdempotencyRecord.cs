@@ -118,8 +118,8 @@ internal static class IdempotencyRecord
 
     /// <summary>
     /// Encodes the record of runs of commands: the number of replies, then the length and content of each reply. A
-    /// reply with removed elements is always kept. The other replies of a run are omitted if they exceed 4 KiB together.
-    /// The record needs no fingerprint: the idempotency key is random, so no other request has the same one.
+    /// reply with removed elements is always kept. The other replies of a run are omitted if they exceed 4 KiB
+    /// together. The record needs no fingerprint: the idempotency key is random, so no other request has the same one.
     /// </summary>
     /// <param name="replies">The replies to the first commands.</param>
     /// <param name="runLengths">See <see cref="Transaction.RunLengths"/>.</param>

@@ -93,7 +93,9 @@ internal sealed class BatchBuilder(
         return WriteOrRefuse(request, waiting.RecordKey);
     }
 
-    /// <summary>Notes a tree that this batch has created. It is dropped unless an entry of the batch is its root.</summary>
+    /// <summary>
+    /// Notes a tree that this batch has created. It is dropped unless an entry of the batch is its root.
+    /// </summary>
     public void AddTree(string treeId) => CountRoot(treeId, change: -1);
 
     /// <summary>Adds an entry to the batch, and returns the entry's version.</summary>
@@ -111,7 +113,9 @@ internal sealed class BatchBuilder(
     /// <summary>Returns the version of a key that was read or written; zero if it has no row.</summary>
     public LogPosition VersionOf(string key) => states[key].Head?.Version ?? LogPosition.Zero;
 
-    /// <summary>Returns the idempotency record of an earlier attempt; null if there is none, or it has expired.</summary>
+    /// <summary>
+    /// Returns the idempotency record of an earlier attempt; null if there is none, or it has expired.
+    /// </summary>
     public byte[]? FindRecord(WaitingWrite waiting)
     {
         if (waiting.Transaction.IdempotencyToken is not { } token)

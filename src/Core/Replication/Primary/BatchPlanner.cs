@@ -67,11 +67,11 @@ internal static class BatchPlanner
     }
 
     /// <summary>Returns whether the commands of a run can take long, or need values that were not read ahead.</summary>
-    public static bool IsLong(Transaction run, Dictionary<string, KeyState> states)
+    public static bool IsHeavy(Transaction run, Dictionary<string, KeyState> states)
     {
         foreach (Command command in run.Commands!)
         {
-            if (command.Work != CommandWork.Short || command.Parts is not null)
+            if (command.Work != CommandWork.Light || command.Parts is not null)
             {
                 return true;
             }

@@ -12,7 +12,7 @@ namespace Diststore.Core.Replication.Primary;
 /// <param name="keys">The entries.</param>
 /// <param name="evaluator">Evaluates each command.</param>
 /// <param name="usage">Says which limits of the store are reached.</param>
-/// <param name="time">The clock if the batch has long commands; otherwise null.</param>
+/// <param name="time">The clock if the batch has heavy commands; otherwise null.</param>
 internal sealed class RunEvaluator(
     BatchBuilder builder,
     KeySpace keys,

@@ -44,7 +44,8 @@ internal sealed class WriteLoop(
     private Task _readingAhead = Task.CompletedTask;
     private TimeSpan _evaluationTime; // time spent on evaluating writes since the loop last waited
 
-    // After an evaluation has delayed other writes, slow writes pause for as long. So they get at most half of the time.
+    // After an evaluation has delayed other writes, slow writes pause for as long. So they get at most half of the
+    // time.
     private bool _areSlowWritesPaused; // at the time when the current batch was taken
     private long _slowPauseBeganAt;
     private TimeSpan _slowPause;
@@ -347,15 +348,21 @@ internal sealed class WriteLoop(
         }
 
         // Another thread must not use the node's source of chance.
-        bool isLong = runs.Exists(run => BatchPlanner.IsLong(run.Transaction, states));
-        var keys = new KeySpace(states, now, context.Time, isLong ? new Random(context.Random.Next()) : context.Random)
+        bool isHeavy = runs.Exists(run => BatchPlanner.IsHeavy(run.Transaction, states));
+        var keys = new KeySpace(states, now, context.Time, isHeavy ? new Random(context.Random.Next()) : context.Random)
         {
             Store = context.Store,
             FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
             IsRedisQuotaReached = usage.IsRedisQuotaReached,
         };
-        var evaluator = new RunEvaluator(builder, keys, context.Settings.Commands!, usage, isLong ? context.Time : null);
-        if (isLong && context.Settings.CommandThread is { } thread)
+        var evaluator = new RunEvaluator(
+            builder,
+            keys,
+            context.Settings.Commands!,
+            usage,
+            isHeavy ? context.Time : null
+        );
+        if (isHeavy && context.Settings.CommandThread is { } thread)
         {
             await thread.RunAsync(() => evaluator.Evaluate(runs), keys.Clock);
             PauseSlowWritesIfOthersWaited(writes, beganAt);

@@ -46,7 +46,9 @@ internal sealed class Collection
     /// <summary>True if the index has rows whose elements were removed, see <see cref="SortedSet"/>.</summary>
     public bool HasStaleRows => Kind == ValueKind.SortedSet && Index.Count > Items.Count;
 
-    /// <summary>True if this command has left stale rows in the index. <see cref="Save"/> then adds a due row.</summary>
+    /// <summary>
+    /// True if this command has left stale rows in the index. <see cref="Save"/> then adds a due row.
+    /// </summary>
     public bool HasNewStaleRows { get; set; }
 
     /// <summary>Opens the collection of a key. Throws <see cref="CommandException"/> if it has another type.</summary>

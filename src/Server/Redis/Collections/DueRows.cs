@@ -91,7 +91,9 @@ internal static class DueRows
             {
                 var page = new Page(subtree.Height);
                 page.Load(new PageReader(bytes));
-                left.AddRange(page.Children.Select(child => new Subtree(subtree.TreeIndex, child.Number, child.Height)));
+                left.AddRange(
+                    page.Children.Select(child => new Subtree(subtree.TreeIndex, child.Number, child.Height))
+                );
             }
 
             keys.DeleteExisting(pageKey);

@@ -31,7 +31,8 @@ internal readonly record struct Call(
     public long Now => Keys.Now.ToUnixTimeMilliseconds();
 
     /// <summary>Returns an argument. An option at the end can lack its argument, which is a syntax error.</summary>
-    public byte[] this[int index] => index < Count ? Command.Arguments[index] : throw new CommandException(Errors.Syntax);
+    public byte[] this[int index] =>
+        index < Count ? Command.Arguments[index] : throw new CommandException(Errors.Syntax);
 
     /// <summary>Returns an argument in upper case, to compare it with the names of options.</summary>
     public static string Option(byte[] argument)

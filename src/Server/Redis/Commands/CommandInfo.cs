@@ -90,7 +90,9 @@ internal enum CommandTraits
 /// <param name="Kind">Says where it runs.</param>
 /// <param name="Evaluate">Evaluates it and writes its reply, or throws <see cref="CommandException"/>.</param>
 /// <param name="Traits">Its properties.</param>
-/// <param name="KeySpec">Its keys; null for the first argument, or for none without <paramref name="Evaluate"/>.</param>
+/// <param name="KeySpec">
+/// Its keys; null for the first argument, or for none without <paramref name="Evaluate"/>.
+/// </param>
 internal sealed record CommandInfo(
     string Name,
     int Arity,
@@ -106,7 +108,9 @@ internal sealed record CommandInfo(
     /// <summary>Returns whether the arguments make a command read values, although its traits do not say so.</summary>
     public Func<byte[][], bool>? ReadsValuesWith { get; init; }
 
-    /// <summary>Returns the database that the arguments name for the second key; null if they name no valid one.</summary>
+    /// <summary>
+    /// Returns the database that the arguments name for the second key; null if they name no valid one.
+    /// </summary>
     public Func<byte[][], int?>? SecondKeyDatabase { get; init; }
 
     /// <summary>Executes it in the session, without the cluster. Writes the reply, or returns the failure.</summary>
@@ -136,7 +140,7 @@ internal sealed record CommandInfo(
                 return CommandWork.Script;
             }
 
-            return Has(CommandTraits.Slow) ? CommandWork.Long : CommandWork.Short;
+            return Has(CommandTraits.Slow) ? CommandWork.Heavy : CommandWork.Light;
         }
     }
 

@@ -9,7 +9,9 @@ internal readonly record struct RankRange(long First, long Count)
     /// <summary>Returns the ranks from <paramref name="first"/> to before <paramref name="end"/>.</summary>
     public static RankRange Between(long first, long end) => first < end ? new RankRange(first, end - first) : default;
 
-    /// <summary>Returns the range that a client means. Both bounds are included; negative ones count from the end.</summary>
+    /// <summary>
+    /// Returns the range that a client means. Both bounds are included; negative ones count from the end.
+    /// </summary>
     public static RankRange Of(long start, long stop, long length)
     {
         long first = Math.Max(0, start < 0 ? length + start : start);

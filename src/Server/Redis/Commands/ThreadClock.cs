@@ -6,8 +6,8 @@ namespace Diststore.Server.Redis.Commands;
 internal static class ThreadClock
 {
     /// <summary>
-    /// Returns a function that reads the time of the calling thread. Any thread may call that function while this thread
-    /// lives. Returns null on other systems than Linux.
+    /// Returns a function that reads the time of the calling thread. Any thread may call that function while this
+    /// thread lives. Returns null on other systems than Linux.
     /// </summary>
     public static Func<TimeSpan>? OfCurrentThread()
     {
@@ -19,7 +19,8 @@ internal static class ThreadClock
         return () =>
         {
             _ = GetTime(clock, out TimeSpec now); // fails only after the end of the thread
-            return TimeSpan.FromSeconds((long)now.Seconds) + TimeSpan.FromTicks(now.Nanoseconds / TimeSpan.NanosecondsPerTick);
+            return TimeSpan.FromSeconds((long)now.Seconds)
+                + TimeSpan.FromTicks(now.Nanoseconds / TimeSpan.NanosecondsPerTick);
         };
     }
 
