@@ -21,6 +21,10 @@ public sealed class ScriptTests
         "[:1 :2 :-2 a :1 $-1 +fine [[]]]"
     )]
     [InlineData("return {{map = {a = 1}}, {set = {b = true}}, {double = 1.5}}", "[[a :1] [b] 1.5]")]
+    [InlineData(
+        "return {big_number = '1'}",
+        "-ERR a script cannot return big numbers or verbatim strings; return a string"
+    )]
     [InlineData("return {tostring(10 / 2), math.floor(7 / 2) .. '', ARGV[1] + 1, unpack(KEYS)}", "[5 3 :8 k]")]
     [InlineData("redis.call('set', 'other', 2^40); return redis.call('get', 'other')", "1099511627776")]
     [InlineData(

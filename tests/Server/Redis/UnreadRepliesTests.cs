@@ -50,6 +50,12 @@ public sealed class UnreadRepliesTests
 
         await FireUntilAsync(client.WriteAsync(Echoes(2000)), RedisConnection.StallTime, RedisConnection.ReadGrace);
 
+        // A socket that is closed with unread input resets the connection, and the client then loses replies.
+        TrackedConnection open = server.Services.GetRequiredService<ConnectionLimit>().OpenConnections.Single();
+        await Eventually.TrueAsync(() =>
+            open.Connection.Features.Get<IConnectionSocketFeature>()!.Socket.Available == 0
+        );
+
         int answered = 0;
         string? reply = await client.ReadAsync();
         while (reply == $"{answered}{Padding}")

@@ -301,6 +301,7 @@ public sealed class SettingsTests
             Warnings = read.Warnings,
             Version = read.Version,
             Commands = read.Commands,
+            CommandThread = read.CommandThread,
             ClusterKeys = read.ClusterKeys,
         };
         Assert.Equal(expected, read);

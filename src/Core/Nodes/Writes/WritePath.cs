@@ -109,10 +109,7 @@ internal sealed class WritePath(
                 );
             }
 
-            // A new primary counts only if it has the same history. In another history the idempotency record may be
-            // lost.
-            bool hasNewPrimary = reply.View?.History == view.History && reply.View.Primary != view.Primary;
-            if (reply.Status == WriteOutcome.Unknown && transaction.IdempotencyToken is not null && hasNewPrimary)
+            if (transaction.IdempotencyToken is not null && IsUnknownWithNewPrimary(reply, view))
             {
                 // Every primary refuses an idempotency token without a Position as outdated. So an attempt with such a
                 // token was certainly not done, even though its reply is missing.
@@ -128,6 +125,12 @@ internal sealed class WritePath(
             return reply.Status == WriteOutcome.NotPrimary ? PrimaryAttempt<WriteReply>.Failed(reply.View) : reply;
         }
     }
+
+    // A new primary counts only if it has the same history. In another history the idempotency record may be lost.
+    private static bool IsUnknownWithNewPrimary(WriteReply reply, MasterView view) =>
+        reply.Status == WriteOutcome.Unknown
+        && reply.View?.History == view.History
+        && reply.View.Primary != view.Primary;
 
     // Returns null if the outcome is unknown. A write for another node waits for _limiter, because forwarded writes
     // share a connection with replication.

@@ -17,8 +17,9 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
 
     private static readonly TimeSpan SweepPeriod = TimeSpan.FromSeconds(1);
 
-    // The work of due rows waits among the slow writes, like that of a client whose runs take this long.
-    private static readonly TimeSpan DueRunTime = TimeSpan.FromMilliseconds(10);
+    // The work of due rows waits among the slow writes, like that of a client whose runs take this long. A step
+    // takes less, but with that time a client would wait for a hundred steps after a command of one second.
+    private static readonly TimeSpan DueRunTime = TimeSpan.FromMilliseconds(100);
 
     private string? _lastDueRowError;
 

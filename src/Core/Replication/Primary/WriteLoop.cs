@@ -406,7 +406,8 @@ internal sealed class WriteLoop(
         if (!_areSlowWritesPaused && (writes.Count > 1 || _queue.HasQuickWrites))
         {
             _slowPauseBeganAt = context.Time.GetTimestamp();
-            _slowPause = context.Time.GetElapsedTime(beganAt, _slowPauseBeganAt);
+            TimeSpan elapsed = context.Time.GetElapsedTime(beganAt, _slowPauseBeganAt);
+            _slowPause = elapsed < KeySpace.MaxTime ? elapsed : KeySpace.MaxTime; // the process may have been paused
         }
     }
 

@@ -196,6 +196,10 @@ internal sealed class LuaValues(Lua lua, LuaLimits limits)
         {
             reply.Double(lua.ToNumber(-1));
         }
+        else if (TryPushField("big_number", LuaType.String) || TryPushField("verbatim_string", LuaType.Table))
+        {
+            reply.Error("ERR a script cannot return big numbers or verbatim strings; return a string");
+        }
         else if (TryPushField("map", LuaType.Table))
         {
             WriteMapOrSet(reply, hasBooleans, depth, isMap: true);
