@@ -35,6 +35,7 @@ function inProcesses(callable $work): array
             exit;
         }
         fclose($output);
+        stream_set_timeout(end($pipes), 600); // the default is a minute; the test has its own deadline
     }
     return array_merge(...array_map(fn ($pipe) => json_decode(stream_get_contents($pipe)), $pipes));
 }
