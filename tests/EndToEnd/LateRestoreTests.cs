@@ -10,7 +10,7 @@ public sealed class LateRestoreTests
 
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task A_restored_node_that_starts_late_does_not_take_over_a_live_cluster()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });

@@ -5,7 +5,7 @@ using Diststore.Tests.Common;
 namespace Diststore.EndToEnd.Tests;
 
 /// <summary>Masters whose disks are damaged at different places.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class RepairTests
 {
     private const int Keys = 2000;

@@ -17,7 +17,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
     /// <summary>The time limit until both masters are in sync again, for a slow machine with much data.</summary>
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(60);
 
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task No_request_through_the_gateway_fails()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });

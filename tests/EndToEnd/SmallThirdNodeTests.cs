@@ -6,7 +6,7 @@ namespace Diststore.EndToEnd.Tests;
 /// <summary>
 /// Two nodes, and a third one with <c>Masters:Eligible=false</c>. <c>bench/failover.sh</c> measures the same.
 /// </summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class SmallThirdNodeTests
 {
     [Fact]

@@ -46,7 +46,7 @@ public sealed class VoterTests
         await primary.Http.PostUntilDoneAsync("after", "1", cluster.Tails);
     }
 
-    [SkippableTheory, Trait("Category", "long")]
+    [SkippableTheory, Trait("Category", "nightly")]
     [InlineData(2)]
     [InlineData(3)]
     public async Task After_a_majority_of_the_voters_lost_their_disks_every_acknowledged_write_is_there(int count)

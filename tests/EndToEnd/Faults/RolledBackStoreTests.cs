@@ -37,7 +37,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
         Elected,
     }
 
-    [Fact, Trait("Category", "long")]
+    [Fact, Trait("Category", "nightly")]
     public Task With_three_nodes_a_rolled_back_store_is_refused_or_its_losses_are_reported() =>
         RunRoundsAsync(nodes: 3);
 

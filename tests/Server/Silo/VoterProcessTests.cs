@@ -255,7 +255,7 @@ public sealed class VoterProcessTests
     /// The others went on while the restored node was off. Their clocks may be wrong, so the time of the last write
     /// alone does not decide.
     /// </summary>
-    [Theory, Trait("Category", "long")]
+    [Theory, Trait("Category", "nightly")]
     [InlineData("nothing", -1, null)]
     [InlineData("nothing", 1, null)]
     [InlineData("a write", 1, "its last write is from ")]
