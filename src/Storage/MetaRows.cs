@@ -13,7 +13,7 @@ namespace Diststore.Storage;
 internal static class MetaRows
 {
     /// <summary>Increase this if the layout of any row changes. A store of another format does not open.</summary>
-    public const int Format = 6;
+    public const int Format = 7;
 
     // The keys of the rows. The strings are part of the format on disk and must not change, even where they differ from
     // the names of the properties. The row Identity has the format number, the cluster's name and the store's id.
@@ -34,6 +34,8 @@ internal static class MetaRows
     private static ReadOnlySpan<byte> SyncedThrough => "pulled"u8;
 
     private static ReadOnlySpan<byte> ClusterIdentity => "cluster"u8;
+
+    private static ReadOnlySpan<byte> Groups => "groups"u8;
 
     /// <summary>Stores a row under its key, <paramref name="name"/>.</summary>
     public delegate void Put(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row);
@@ -76,6 +78,13 @@ internal static class MetaRows
             }
 
             put(Epochs, row.Written);
+        }
+
+        if (old is null || state.KeyCounts != old.KeyCounts)
+        {
+            row.Clear();
+            Array.ForEach(state.KeyCounts.Values, count => row.Long(count));
+            put(Groups, row.Written);
         }
 
         if (old is null || state.ClusterIdentity != old.ClusterIdentity)
@@ -126,6 +135,12 @@ internal static class MetaRows
         if (get(Epochs.ToArray()) is { } epochs)
         {
             state = state with { Epochs = ReadEpochs(epochs) };
+        }
+
+        if (get(Groups.ToArray()) is { } groups)
+        {
+            IEnumerable<long> counts = groups.Chunk(sizeof(long)).Select(static count => new RowReader(count).Long());
+            state = state with { KeyCounts = new KeyCounts([.. counts]) };
         }
 
         if (get(ClusterIdentity.ToArray()) is { } cluster)

@@ -92,7 +92,7 @@ internal sealed class RowBatch : IDisposable
         }
         else
         {
-            Counts.Add(entry.Key, sign: 1, liveBytes, hash);
+            Counts.Add(entry.Key, sign: 1, liveBytes, hash, expires: entry.ExpiresAt is not null);
         }
 
         long? expiry = entry.IsTombstone ? null : entry.ExpiresAt?.UtcTicks;
@@ -209,7 +209,7 @@ internal sealed class RowBatch : IDisposable
         }
         else
         {
-            Counts.Add(key, sign: -1, old.LiveBytes, old.Hash);
+            Counts.Add(key, sign: -1, old.LiveBytes, old.Hash, expires: old.ExpiryTicks is not null);
         }
 
         if (old.HasSeparateValue && !keepValueRow)

@@ -277,7 +277,7 @@ public sealed class MemoryStore : IStore
     private void Count(Entry entry, int by)
     {
         long hash = DigestOf(entry);
-        _counts.Add(entry.Key, by, LiveBytes(entry), hash);
+        _counts.Add(entry.Key, by, LiveBytes(entry), hash, expires: entry.ExpiresAt is not null);
         if (_scrubbedThrough is { } last && KeyOrder.Instance.Compare(entry.Key, last) <= 0)
         {
             _scrubbedDigest += by * hash;

@@ -106,7 +106,8 @@ internal sealed class SimQuarantine(Pump pump, AppliedLog applied)
         foreach (Entry entry in entries.Where(static entry => !entry.IsTombstone))
         {
             byte[] key = Encoding.UTF8.GetBytes(entry.Key);
-            counts.Add(entry.Key, sign: 1, key.Length + entry.Value!.Length, EntryHash.Of(key, entry));
+            bool expires = entry.ExpiresAt is not null;
+            counts.Add(entry.Key, sign: 1, key.Length + entry.Value!.Length, EntryHash.Of(key, entry), expires);
         }
 
         return counts.ApplyTo(StoreState.Empty, StoreState.Empty);

@@ -328,6 +328,10 @@ public sealed record ListQuery(
 
     /// <summary>The approximate maximum size of one page in bytes.</summary>
     public const int MaxBytes = 1 << 20;
+
+    /// <summary>Asks only for <see cref="ListResult.Totals"/>.</summary>
+    public static ListQuery OfTotals { get; } =
+        new(Prefix: "", After: null, Limit: 1, IsStrong: true, ListFields.Totals);
 }
 
 /// <summary>The fields of a listing.</summary>
@@ -341,6 +345,9 @@ public enum ListFields
 
     /// <summary>Only the number of keys, and the total size of their values.</summary>
     Count = 2,
+
+    /// <summary>Only the <see cref="KeyTotals"/>, which need no scan.</summary>
+    Totals = 3,
 }
 
 /// <summary>A key of a listing.</summary>
@@ -376,6 +383,7 @@ public sealed record ListedKey(
 /// A number that stands for <paramref name="Next"/>, if the query had a cursor. Only the primary that returned this
 /// number can translate it back into the key. That primary remembers only its latest cursors.
 /// </param>
+/// <param name="Totals">The totals, if the query asked for them.</param>
 [GenerateSerializer, Immutable, Alias("diststore.listresult")]
 public sealed record ListResult(
     [property: Id(0)] bool IsAvailable,
@@ -387,7 +395,8 @@ public sealed record ListResult(
     [property: Id(6)] bool IsBusy = false,
     [property: Id(7)] long Count = 0,
     [property: Id(8)] long ValueBytes = 0,
-    [property: Id(9)] long? NextCursor = null
+    [property: Id(9)] long? NextCursor = null,
+    [property: Id(10)] KeyTotals? Totals = null
 );
 
 /// <summary>The outcome of listing a node's keys.</summary>

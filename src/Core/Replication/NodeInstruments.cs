@@ -28,6 +28,7 @@ internal sealed class NodeInstruments
     private readonly Counter<long>? _batches;
     private readonly Counter<long>? _writes;
     private readonly Counter<long>? _expiredEntries;
+    private readonly Counter<long>? _evictedEntries;
     private readonly Counter<long>? _syncedEntries;
     private readonly Counter<long>? _misses;
     private readonly Counter<long>? _queriesSent;
@@ -49,6 +50,7 @@ internal sealed class NodeInstruments
             "{entry}",
             "Expired entries turned into tombstones as the primary."
         );
+        _evictedEntries = Counter("diststore.entries.evicted", "{entry}", "Keys of caches evicted as the primary.");
         _syncedEntries = Counter(
             "diststore.sync.entries",
             "{entry}",
@@ -81,6 +83,8 @@ internal sealed class NodeInstruments
     public void WriteAnswered(WriteOutcome status) => _writes?.Add(1, _nodeTag, OutcomeTagOf(status));
 
     public void EntryExpired() => _expiredEntries?.Add(1, _nodeTag);
+
+    public void EntriesEvicted(int entries) => _evictedEntries?.Add(entries, _nodeTag);
 
     /// <summary>Counts entries that this node has received as a learner.</summary>
     public void Synced(SyncKind kind, int entries) =>

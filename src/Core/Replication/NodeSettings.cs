@@ -23,6 +23,9 @@ public sealed record NodeSettings
     /// </summary>
     public long DataMaxBytes { get; init; }
 
+    /// <summary>The key groups from which the primary evicts; never 0. Needs <see cref="DataMaxBytes"/>.</summary>
+    public IReadOnlyList<int> CacheGroups { get; init; } = [];
+
     /// <summary>The maximum total size of the keys and values of local-only entries on this node.</summary>
     public long LocalMaxBytes { get; init; } = 64L << 20;
 
@@ -100,6 +103,9 @@ public sealed record NodeSettings
 
     /// <summary>The URL of the node's HTTP API, for operators.</summary>
     public string? Url { get; init; }
+
+    /// <summary>The address of the node's Redis port for the clients of other nodes, if any.</summary>
+    public string? RedisUrl { get; init; }
 
     /// <summary>The node's release, for operators.</summary>
     public string? Version { get; init; }

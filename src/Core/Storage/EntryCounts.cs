@@ -9,6 +9,7 @@ namespace Diststore.Core.Storage;
 /// </summary>
 public sealed class EntryCounts
 {
+    private readonly long[] _keys = new long[KeyCounts.Length];
     private long _entries;
     private long _liveBytes;
     private long _digest;
@@ -21,7 +22,8 @@ public sealed class EntryCounts
     /// <param name="sign">1 for an entry that is added, and -1 for one that is removed.</param>
     /// <param name="liveBytes">The size of its key and value in bytes.</param>
     /// <param name="hash">Its <see cref="EntryHash"/>.</param>
-    public void Add(string key, int sign, long liveBytes, long hash)
+    /// <param name="expires">True if it has an expiry time.</param>
+    public void Add(string key, int sign, long liveBytes, long hash, bool expires)
     {
         if (InternalKeys.IsInDigest(key))
         {
@@ -32,6 +34,12 @@ public sealed class EntryCounts
         {
             _entries += sign;
             _liveBytes += sign * liveBytes;
+            int group = KeyGroups.Of(key);
+            if (group >= 0)
+            {
+                _keys[group] += sign;
+                _keys[KeyGroups.Count + group] += expires ? sign : 0;
+            }
         }
         else if (InternalKeys.IsPage(key))
         {
@@ -56,6 +64,7 @@ public sealed class EntryCounts
         return next with
         {
             Entries = old.Entries + _entries,
+            KeyCounts = new KeyCounts([.. _keys.Select((change, at) => old.KeyCounts.Values[at] + change)]),
             LiveBytes = old.LiveBytes + _liveBytes,
             Digest = old.Digest + _digest,
             Idempotency = next.Idempotency with { Count = old.Idempotency.Count + _records },

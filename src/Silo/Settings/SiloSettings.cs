@@ -1,5 +1,7 @@
+using System.Globalization;
 using System.Net;
 using System.Text;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Replication;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
@@ -62,6 +64,14 @@ internal sealed record SiloSettings : CommonSettings
             : "there is no Diststore:Security:ClusterKey, "
                 + $"so every program that reaches {Address}:{Silo.Port} can read and change all data.";
 
+    // An item that is no number gives 0, which Validate refuses.
+    private int[] CacheGroups =>
+        [
+            .. Redis.CacheDatabases.Select(static text =>
+                int.TryParse(text, CultureInfo.InvariantCulture, out int number) ? number : 0
+            ),
+        ];
+
     /// <summary>
     /// Returns the settings of each node. <paramref name="nodeCount"/> is the value of <c>--nodes</c>, if it is given.
     /// </summary>
@@ -117,6 +127,7 @@ internal sealed record SiloSettings : CommonSettings
         {
             Name = Node.Name,
             Url = Url,
+            RedisUrl = RedisUrl?.OriginalString,
             Warnings = () => CurrentWarnings,
             Version = ProductVersion.Text,
             RequiresToken = HasTokens,
@@ -124,6 +135,7 @@ internal sealed record SiloSettings : CommonSettings
             CommandThread = new CommandThread(TimeProvider.System, onStuck: Environment.FailFast),
             ClusterKeys = [.. ClusterKeys.Select(static key => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(key))],
             DataMaxBytes = Data.MaxBytes.Bytes,
+            CacheGroups = CacheGroups,
             LocalMaxBytes = Data.LocalMaxBytes.Bytes,
             CopiesMaxBytes = Copies.MaxBytes.Bytes,
             MaxStaleness = Copies.MaxStaleness.Value,
@@ -173,6 +185,11 @@ internal sealed record SiloSettings : CommonSettings
         if (Copies.MaxBytes.Bytes == 0)
         {
             yield return "Copies:MaxBytes can be 0 on a gateway only";
+        }
+
+        if (CacheGroups.Any(group => group is < 1 or >= KeyGroups.Count || Data.MaxBytes.Bytes == 0))
+        {
+            yield return "Redis:CacheDatabases takes numbers from 1 to 15, and needs Data:MaxBytes";
         }
 
         if (Cluster.Join.Count == 0 && !Masters.Eligible)

@@ -99,6 +99,7 @@ public sealed class BackupTests : IDisposable
         Assert.Equal([EntryHead.Of(batch.Entries[0])], await restored.ReadExpiredAsync(at, 10));
         Assert.Empty(await restored.ReadExpiredAsync(at.AddTicks(-1), 10));
         Assert.Equal(4, restored.State.LiveBytes);
+        Assert.Equal((2, 1), (restored.State.KeyCounts.KeysOf(0), restored.State.KeyCounts.ExpiringOf(0)));
     }
 
     [Fact]

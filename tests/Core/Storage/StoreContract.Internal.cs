@@ -44,6 +44,21 @@ public abstract partial class StoreContract
     }
 
     [Fact]
+    public async Task Keys_are_counted_by_group()
+    {
+        string[] inGroups = ["a", "redis", "redis/0/%/a", "redis/1/a", "redis/1/b", "redis/15/", "redis/10/a"];
+        string[] inNone = ["redis/0/a", "redis/16/a", "redis/01/a", "redis/1", InternalKeys.ScriptPrefix];
+        await WriteAsync(Store, 1, [.. inGroups.Concat(inNone).Select(static key => Put(key, "1"))]);
+        await WriteAsync(Store, 1, Put("redis/1/a", "2"), Delete("redis/10/a"), Delete("redis/2/a"));
+        Store = await ReopenTrackedAsync(Store);
+
+        Assert.Equal(
+            [3L, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1],
+            Enumerable.Range(0, KeyGroups.Count).Select(Store.State.KeyCounts.KeysOf)
+        );
+    }
+
+    [Fact]
     public async Task Pages_are_in_the_digest_and_the_quota_but_are_no_keys()
     {
         string page = InternalKeys.PagesOf("1.1.1") + "0/0";

@@ -243,6 +243,11 @@ public abstract partial class StoreContract
         Assert.Equal((model.Applied, model.Last, model.Floor), (state.Applied, state.Last, state.CompactedThrough));
         Assert.Equal(model.Pending.Select(batch => batch.Last), state.Pending.Select(batch => batch.Last));
         Assert.Equal(model.Content.Values.Count(entry => !entry.IsTombstone), state.Entries);
+        Assert.Equal(state.Entries, state.KeyCounts.KeysOf(0));
+        Assert.Equal(
+            model.Content.Values.Count(static entry => !entry.IsTombstone && entry.ExpiresAt is not null),
+            state.KeyCounts.ExpiringOf(0)
+        );
         Assert.Equal(model.Content.Values.Sum(LiveBytes), state.LiveBytes);
         Assert.Equal(DigestOf(model.Content.Values), state.Digest);
         Assert.Equal(new ScrubResult(state.Applied, null), await ScrubAsync(store));

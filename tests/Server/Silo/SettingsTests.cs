@@ -108,6 +108,18 @@ public sealed class SettingsTests
     }
 
     [Theory]
+    [InlineData("0")]
+    [InlineData("1,16")]
+    [InlineData("1,")]
+    [InlineData("one")]
+    public void Only_the_databases_from_1_to_15_can_be_caches(string refused)
+    {
+        (string, string) quota = ("Data:MaxBytes", "1 GiB");
+        Assert.Equal([1, 15], Read(quota, ("Redis:CacheDatabases", "1, 15")).Single().ToNodeSettings().CacheGroups);
+        Assert.Throws<ConfigurationException>(() => Read(quota, ("Redis:CacheDatabases", refused)));
+    }
+
+    [Theory]
     [InlineData("--restore", "f", "--nodes", "2")]
     [InlineData("--source", "a", "--nodes", "2")]
     [InlineData("--empty", "--nodes", "2")]
@@ -200,6 +212,7 @@ public sealed class SettingsTests
     [InlineData("Cluster:Join", "a,b,c d", "1, 3 or 5 nodes")]
     [InlineData("Data:Path", "", "a directory")]
     [InlineData("Data:MaxBytes", "-1", "a size")]
+    [InlineData("Redis:CacheDatabases", "1", "needs Data:MaxBytes")]
     [InlineData("Data:CacheBytes", "1 KiB", "between 1 MiB and 1024 GiB")]
     [InlineData("Multicast:Group", "10.1.1.1", "multicast address")]
     [InlineData("Multicast:Enabled", "yes", "is invalid. It takes true or false.")]

@@ -62,11 +62,11 @@ public static class InternalKeys
         return ShortRecordPrefix + Base64Url.EncodeToString(shortHash);
     }
 
-    /// <summary>
-    /// Returns the sequence in the row <see cref="IdempotencyExpiredThrough"/> or
-    /// <see cref="ShortIdempotencyExpiredThrough"/>; 0 if the row's value is malformed.
-    /// </summary>
-    public static long ReadIdempotencyExpiredThrough(Entry row)
+    /// <summary>Returns the key of the row with the sequence through which these key groups are evicted.</summary>
+    public static string EvictedThrough(IEnumerable<int> groups) => "\0e" + string.Join(',', groups.Order());
+
+    /// <summary>Returns the sequence in a row like <see cref="IdempotencyExpiredThrough"/>; 0 if malformed.</summary>
+    public static long ReadSequence(Entry row)
     {
         ArgumentNullException.ThrowIfNull(row);
         if (!Utf8Parser.TryParse(row.Value, out long sequence, out int bytesRead))

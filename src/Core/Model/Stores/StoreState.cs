@@ -97,6 +97,9 @@ public sealed record StoreState(
     // change index, and what RocksDB adds to both.
     private const int IdempotencyOverheadBytes = 90;
 
+    /// <summary>The <see cref="Entries"/> by group.</summary>
+    public KeyCounts KeyCounts { get; init; } = new(new long[KeyCounts.Length]);
+
     /// <summary>The approximate size of all short-lived idempotency records on disk, in bytes.</summary>
     public long ShortIdempotencySize => ShortIdempotencyBytes + (ShortIdempotency.Count * IdempotencyOverheadBytes);
 
@@ -254,7 +257,7 @@ public sealed record StoreState(
             {
                 if (entry.Key == key)
                 {
-                    through = Math.Max(through, InternalKeys.ReadIdempotencyExpiredThrough(entry));
+                    through = Math.Max(through, InternalKeys.ReadSequence(entry));
                 }
             }
         }
@@ -555,6 +558,7 @@ public sealed record StoreState(
             Applied = Applied,
             CompactedThrough = CompactedThrough,
             Entries = Entries,
+            KeyCounts = KeyCounts,
             LiveBytes = LiveBytes,
             Digest = Digest,
             Idempotency = Idempotency,

@@ -83,8 +83,30 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         {
             ListFields.Values => ListValuesAsync(query),
             ListFields.Count => CountAsync(query),
+            ListFields.Totals => Task.FromResult(ReadTotals()),
             _ => ListKeysAsync(query),
         };
+    }
+
+    private ListResult ReadTotals()
+    {
+        StoreState state = context.Store.State;
+        var totals = new KeyTotals(
+            state.KeyCounts,
+            state.LiveBytes,
+            context.Settings.DataMaxBytes,
+            primary.Eviction.EvictedKeys,
+            primary.View.InSyncSet.Count(),
+            [.. context.Settings.CacheGroups]
+        );
+        return new ListResult(
+            IsAvailable: true,
+            Keys: [],
+            Next: null,
+            state.Applied,
+            context.Settings.Name,
+            Totals: totals
+        );
     }
 
     private async Task<ListResult> ListKeysAsync(ListQuery query)

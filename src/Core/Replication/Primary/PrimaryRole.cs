@@ -37,6 +37,7 @@ internal sealed class PrimaryRole
         OtherMaster = new ReplicaProgress(context, roleManager, this);
         Verifier = new PrimaryVerifier(context, roleManager, this);
         Expiry = new ExpirySweep(context, this);
+        Eviction = new Eviction(context);
         IdempotencyExpiry = new IdempotencyExpiry(context, this);
         Watchers = new WatchHandler(context, this);
         Invalidations = new InvalidationSource(context, roleManager, this);
@@ -59,6 +60,9 @@ internal sealed class PrimaryRole
 
     /// <summary>Replaces expired entries by tombstones.</summary>
     public ExpirySweep Expiry { get; }
+
+    /// <summary>Chooses the keys to evict.</summary>
+    public Eviction Eviction { get; }
 
     /// <summary>Reads that need the primary.</summary>
     public PrimaryReads Reads { get; }

@@ -38,6 +38,10 @@ internal sealed class WriteLoop(
 
     private static readonly TimeSpan SlowScriptTime = TimeSpan.FromMilliseconds(50);
 
+    // The time for which eviction may delay a batch. It is longer if Redis commands would otherwise be refused.
+    private static readonly TimeSpan MaxEvictionTime = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan MaxUrgentEvictionTime = TimeSpan.FromSeconds(1);
+
     private readonly WriteQueue _queue = new();
     private readonly AsyncCondition _changed = new();
     private InFlightBatch? _inFlight;
@@ -187,6 +191,7 @@ internal sealed class WriteLoop(
 
         _inFlight = null;
         primary.SetReady();
+        await EvictAsync();
         while (!primary.HasEnded)
         {
             TimeSpan slowPauseLeft = _slowPause - context.Time.GetElapsedTime(_slowPauseBeganAt);
@@ -213,6 +218,8 @@ internal sealed class WriteLoop(
                     await WriteBatchAsync(writes);
                 }
             }
+
+            await EvictAsync();
         }
     }
 
@@ -225,6 +232,25 @@ internal sealed class WriteLoop(
         Refuse([.. _queue.TakeAll(), .. _inFlight?.Writes ?? []], outcome, reason);
         _inFlight = null;
         Wake();
+    }
+
+    // Eviction does not wait in the queue, where fast writers would outrun it.
+    private async Task EvictAsync()
+    {
+        long beganAt = context.Time.GetTimestamp();
+        while (primary.CanAcknowledgeWrites && await primary.Eviction.NextStepAsync() is { } step)
+        {
+            var write = new WaitingWrite(step, context.Instruments);
+            await WriteBatchAsync([write]);
+            WriteReply reply = await write.Reply;
+            primary.Eviction.OnDone(reply);
+            TimeSpan maxTime = Usage.IsRedisQuotaReached ? MaxUrgentEvictionTime : MaxEvictionTime;
+            bool isTimeUp = !_queue.IsEmpty && context.Time.GetElapsedTime(beganAt) >= maxTime;
+            if (isTimeUp || reply.Status != WriteOutcome.Done)
+            {
+                return;
+            }
+        }
     }
 
     // Takes the writes of the next batch from the queue. Refuses and omits those whose sender no longer waits for the

@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Unicode;
 using System.Web;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
 using Diststore.Server.Redis.Protocol;
 
 namespace Diststore.Server.Redis.Commands;
@@ -16,21 +17,15 @@ namespace Diststore.Server.Redis.Commands;
 internal static class Databases
 {
     /// <summary>The number of databases.</summary>
-    public const int Count = 16;
+    public const int Count = KeyGroups.Count;
 
     /// <summary>The prefix of all stored keys that differ from the client's.</summary>
-    public const string Reserved = "redis/";
+    public const string Reserved = KeyGroups.Reserved;
 
     private const string Encoded = "%/";
 
-    private static readonly string[] Prefixes =
-    [
-        "",
-        .. Enumerable.Range(1, Count - 1).Select(static number => $"{Reserved}{number}/"),
-    ];
-
     /// <summary>Returns the prefix of the keys that are not encoded.</summary>
-    public static string PrefixOf(int database) => Prefixes[database];
+    public static string PrefixOf(int database) => KeyGroups.PrefixOf(database);
 
     /// <summary>Returns the prefix of the encoded keys.</summary>
     public static string BinaryPrefixOf(int database) => $"{Reserved}{database}/{Encoded}";
@@ -119,7 +114,7 @@ internal static class Databases
             return Encoding.UTF8.GetBytes(stored);
         }
 
-        IEnumerable<byte[]?> keys = Enumerable.Range(0, Count).Select(database => FromStored(database, stored));
-        return keys.FirstOrDefault(static key => key is not null);
+        int database = KeyGroups.Of(stored);
+        return database < 0 ? null : FromStored(database, stored);
     }
 }

@@ -9,13 +9,19 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// Executes one SCAN, KEYS or DBSIZE. The pages of keys come from the primary, even on <c>Redis:CopiesPort</c>. If the
+/// Executes one SCAN, KEYS, RANDOMKEY or DBSIZE. The keys come from the primary, even on <c>Redis:CopiesPort</c>. If the
 /// client's access token is limited to a prefix, the client sees only the keys with that prefix. A stored key consists
 /// of the prefix of a database and the client's key, either plain or encoded; see <see cref="Databases"/>. Each command
 /// writes its reply, or returns the failure.
 /// </summary>
 internal sealed class KeyScans(ClusterCalls cluster, IClient client, int database, RespWriter reply)
 {
+    private const int RandomKeyChoices = 100;
+
+    // The stored keys of the databases from 1 on sort between these two.
+    private const string BeforeOtherDatabases = Databases.Reserved + "1";
+    private const string AfterOtherDatabases = Databases.Reserved + ":";
+
     private readonly long _began = cluster.Time.GetTimestamp();
     private readonly string _allowedPrefix = client.AllowedKeyPrefix;
 
@@ -111,6 +117,23 @@ internal sealed class KeyScans(ClusterCalls cluster, IClient client, int databas
 
     public async Task<Failure?> CountAsync()
     {
+        if (!Databases.PrefixOf(database).StartsWith(_allowedPrefix, StringComparison.Ordinal))
+        {
+            return await CountAllowedKeysAsync();
+        }
+
+        ListResult result = await cluster.ListAsync(ListQuery.OfTotals, _began);
+        if (!result.IsAvailable)
+        {
+            return Failure.NothingDone(result.Detail);
+        }
+
+        reply.Integer(result.Totals!.Counts.KeysOf(database));
+        return null;
+    }
+
+    private async Task<Failure?> CountAllowedKeysAsync()
+    {
         List<(string Prefix, int Sign)> ranges = [(Databases.PrefixOf(database), +1)];
         if (database == 0)
         {
@@ -142,6 +165,36 @@ internal sealed class KeyScans(ClusterCalls cluster, IClient client, int databas
 
         // The ranges are counted one after another, so concurrent writes can make the sum negative.
         reply.Integer(Math.Max(0, count));
+        return null;
+    }
+
+    // The store cannot find a key by its rank. So each call chooses among the next keys, and the calls of a process go
+    // round the database.
+    public async Task<Failure?> RandomKeyAsync(Backend backend)
+    {
+        List<byte[]> keys = [];
+        string? after = backend.RandomKeyPositions[database];
+        int endsLeft = after is null ? 1 : 2; // from the middle, the search goes on at the first key
+        while (keys.Count == 0 && endsLeft > 0 && NarrowToAllowedKeys(Databases.PrefixOf(database)) is { } prefix)
+        {
+            var query = new ListQuery(prefix, after, RandomKeyChoices, IsStrong: true);
+            ListResult page = await cluster.ListAsync(query, _began);
+            if (!page.IsAvailable)
+            {
+                return Failure.NothingDone(page.Detail);
+            }
+
+            await AddMatchingKeysAsync(page.Keys, pattern: [(byte)'*'], keys);
+            bool isInOtherDatabase =
+                database == 0
+                && string.CompareOrdinal(page.Next, BeforeOtherDatabases) > 0
+                && string.CompareOrdinal(page.Next, AfterOtherDatabases) < 0;
+            after = isInOtherDatabase ? AfterOtherDatabases : page.Next;
+            backend.RandomKeyPositions[database] = after;
+            endsLeft -= after is null ? 1 : 0;
+        }
+
+        reply.BulkOrNull(keys.Count == 0 ? null : keys[backend.Random.Next(keys.Count)]);
         return null;
     }
 

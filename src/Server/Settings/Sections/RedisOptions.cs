@@ -1,5 +1,6 @@
 using System.ComponentModel.DataAnnotations;
 using System.Net;
+using Diststore.Server.Settings.Values;
 
 namespace Diststore.Server.Settings.Sections;
 
@@ -22,7 +23,21 @@ public sealed record RedisOptions
     public int CopiesPort { get; set; }
 
     /// <summary>
+    /// The address of Redis:Port that clients of Sentinel get. Set it behind NAT, or to a name in the certificate.
+    /// </summary>
+    /// <value>a host, or host:port</value>
+    /// <default>Node:Address and Redis:Port</default>
+    public string? AnnouncedAddress { get; set; }
+
+    /// <summary>
     /// If true, admins may send FLUSHALL, and FLUSHDB in database 0. Both also delete the keys of HTTP clients.
     /// </summary>
     public bool AllowFlush { get; set; }
+
+    /// <summary>
+    /// From 85 % of Data:MaxBytes on, the primary deletes the keys of these databases that were written longest ago.
+    /// Gateways ignore it.
+    /// </summary>
+    /// <value>numbers from 1 to 15, with commas between them</value>
+    public CommaList CacheDatabases { get; set; } = [];
 }

@@ -1,0 +1,74 @@
+namespace Diststore.Core.Model.Stores;
+
+/// <summary>
+/// Divides the keys into numbered groups by their prefixes. Each store counts its keys by group, so the prefixes belong
+/// to the store's format. A group is one database of Redis clients.
+/// </summary>
+public static class KeyGroups
+{
+    /// <summary>The number of groups.</summary>
+    public const int Count = 16;
+
+    /// <summary>The beginning of the prefixes. Group 0 has all keys with another beginning.</summary>
+    public const string Reserved = "redis/";
+
+    // Group 0 has a prefix too, for its encoded keys.
+    private static readonly string[] Prefixes =
+    [
+        $"{Reserved}0/%/",
+        .. Enumerable.Range(1, Count - 1).Select(static group => $"{Reserved}{group}/"),
+    ];
+
+    /// <summary>Returns the prefix that all keys of a group have.</summary>
+    public static string PrefixOf(int group) => group == 0 ? "" : Prefixes[group];
+
+    /// <summary>Returns the group of a key, or -1 if it is in none.</summary>
+    public static int Of(string key)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        if (!key.StartsWith(Reserved, StringComparison.Ordinal))
+        {
+            return 0;
+        }
+
+        return Array.FindIndex(Prefixes, prefix => key.StartsWith(prefix, StringComparison.Ordinal));
+    }
+}
+
+/// <summary>The numbers of keys in the <see cref="KeyGroups"/>. An expired key counts until it is deleted.</summary>
+/// <param name="Values">The number of keys in each group, and then the number of those with an expiry time.</param>
+[GenerateSerializer, Immutable, Alias("diststore.keycounts")]
+public sealed record KeyCounts([property: Id(0)] long[] Values)
+{
+    /// <summary>The length of <see cref="Values"/>.</summary>
+    public const int Length = 2 * KeyGroups.Count;
+
+    /// <summary>Returns the number of keys in a group.</summary>
+    public long KeysOf(int group) => Values[group];
+
+    /// <summary>Returns the number of keys with an expiry time in a group.</summary>
+    public long ExpiringOf(int group) => Values[KeyGroups.Count + group];
+
+    /// <inheritdoc/>
+    public bool Equals(KeyCounts? other) => Values.AsSpan().SequenceEqual(other?.Values);
+
+    /// <inheritdoc/>
+    public override int GetHashCode() => Values[0].GetHashCode();
+}
+
+/// <summary>The primary's figures about all keys.</summary>
+/// <param name="Counts">The numbers of keys.</param>
+/// <param name="LiveBytes">See <see cref="StoreState.LiveBytes"/>.</param>
+/// <param name="MaxBytes">The quota; 0 for none.</param>
+/// <param name="EvictedKeys">The keys that the primary has evicted since it took its role.</param>
+/// <param name="InSync">The size of the in-sync set.</param>
+/// <param name="CacheGroups">The groups from which the primary evicts.</param>
+[GenerateSerializer, Immutable, Alias("diststore.keytotals")]
+public sealed record KeyTotals(
+    [property: Id(0)] KeyCounts Counts,
+    [property: Id(1)] long LiveBytes,
+    [property: Id(2)] long MaxBytes,
+    [property: Id(3)] long EvictedKeys,
+    [property: Id(4)] int InSync,
+    [property: Id(5)] int[] CacheGroups
+);

@@ -1,0 +1,110 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Core.Replication.Primary;
+
+/// <summary>
+/// Makes room in the quota: deletes the keys of the <see cref="NodeSettings.CacheGroups"/> that were written longest
+/// ago. <see cref="WriteLoop"/> takes each step between two batches, so no key changes after it was chosen. Node
+/// scheduler only.
+/// </summary>
+internal sealed class Eviction(NodeContext context)
+{
+    // Shares of the quota. A step frees more than it must, so that few writes wait for one.
+    private const double StartShare = 0.85;
+    private const double TargetShare = 0.84;
+
+    private const int MaxRowsPerStep = 4096; // of the change index, and again of pages
+    private const int MaxKeysPerStep = 1024;
+
+    private readonly string _progressKey = InternalKeys.EvictedThrough(context.Settings.CacheGroups);
+    private readonly List<string> _dueRows = []; // of the collections that the last step has evicted
+
+    /// <summary>The number of keys that were evicted in this role.</summary>
+    public long EvictedKeys { get; private set; }
+
+    /// <summary>Returns the write that frees the next bytes; null if there is room, or nothing can be freed.</summary>
+    public async ValueTask<Transaction?> NextStepAsync()
+    {
+        StoreState state = context.Store.State;
+        if (context.Settings.CacheGroups.Count == 0 || state.LiveBytes < StartShare * context.Settings.DataMaxBytes)
+        {
+            return null;
+        }
+
+        // An evicted collection frees its bytes only through its due row. If eviction went on meanwhile, it would empty
+        // the cache. A due row that has failed is not due for a while.
+        DateTimeOffset now = context.Time.GetUtcNow();
+        IReadOnlyList<EntryHead?> rows = await context.Store.ReadHeadsAsync(_dueRows);
+        IEnumerable<EntryHead> due = rows.OfType<EntryHead>().Where(row => row.HasExpired(now));
+        Command[] commands = [.. due.Select(static row => Command.OfDueRow(row.Key))];
+        if (commands.Length > 0)
+        {
+            return Transaction.OfRun(commands, token: null, Command.MaxBytes);
+        }
+
+        _dueRows.Clear();
+        if (context.Settings.CacheGroups.Sum(state.KeyCounts.KeysOf) == 0)
+        {
+            return null;
+        }
+
+        return await DeleteOldestAsync(state.LiveBytes - (long)(TargetShare * context.Settings.DataMaxBytes));
+    }
+
+    /// <summary>Counts the keys that a step has deleted.</summary>
+    public void OnDone(WriteReply reply)
+    {
+        int deleted = reply.Results?.Count(static result => result.Outcome == WriteOutcome.Deleted) ?? 0;
+        EvictedKeys += deleted;
+        context.Instruments.EntriesEvicted(deleted);
+    }
+
+    // The progress in the change index is in the log too. Otherwise each new primary would first have to pass all older
+    // keys of other groups, and the tombstones of an hour.
+    private async Task<Transaction> DeleteOldestAsync(long missingBytes)
+    {
+        Entry? progress = await context.Store.ReadAsync(_progressKey);
+        long through = progress is null ? 0 : InternalKeys.ReadSequence(progress);
+        ChangeIndexPage page = await context.Store.ReadChangeIndexAsync(through, MaxRowsPerStep);
+        IndexedChange[] rows = [.. page.Rows.Where(IsInCache).Take(MaxKeysPerStep)];
+        IReadOnlyList<EntryHead?> heads = await context.Store.ReadHeadsAsync([.. rows.Select(static row => row.Key)]);
+        through = rows.Length == MaxKeysPerStep ? rows[^1].Sequence : page.Through;
+
+        List<Write> writes = [];
+        int pageRows = 0;
+        foreach (EntryHead head in heads.OfType<EntryHead>().Where(static head => !head.IsTombstone))
+        {
+            writes.Add(new Write(head.Key, Value: null));
+            missingBytes -= SizeOf(head);
+            if (PagedValues.TreeOf(head.ContentType) is { } treeId)
+            {
+                _dueRows.Add(InternalKeys.DueRow(treeId));
+                var scan = new HeadScan(InternalKeys.PagesOf(treeId), After: null, MaxRowsPerStep, ListQuery.MaxBytes);
+                HeadPage pages = await context.Store.ScanHeadsAsync(scan);
+                missingBytes = pages.Next is null ? missingBytes - pages.Heads.Sum(SizeOf) : 0;
+                pageRows += pages.ScannedRows;
+            }
+
+            if (missingBytes <= 0 || pageRows >= MaxRowsPerStep)
+            {
+                through = head.Version.Sequence;
+                break;
+            }
+        }
+
+        // The cache has keys, but none follows. This can happen after a forced election of an incomplete store.
+        if (writes.Count == 0 && through == page.Applied.Sequence)
+        {
+            through = 0;
+        }
+
+        return new Transaction([.. writes, new Write(_progressKey, IntegerValue.Format(through))], Conditions: []);
+    }
+
+    private bool IsInCache(IndexedChange row) => context.Settings.CacheGroups.Contains(KeyGroups.Of(row.Key));
+
+    private static long SizeOf(EntryHead head) => head.Key.Length + head.ValueBytes;
+}
