@@ -1,3 +1,4 @@
+using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Formats;
 using Diststore.Server.Redis.Protocol;
@@ -7,19 +8,22 @@ using static Diststore.Server.Redis.Commands.CommandTraits;
 namespace Diststore.Server.Redis.Commands;
 
 /// <summary>
-/// The commands for keys of any type, and for their expiry. Only COPY needs the pages of a paged key. The others work
-/// on its root.
+/// The commands for keys of any type, and for their expiry. Only COPY and MEMORY need the pages of a paged key. The
+/// others work on its root.
 /// </summary>
 internal static class KeyCommands
 {
     private const CommandKind Write = CommandKind.Write;
     private const string SameKey = "ERR source and destination objects are the same";
+    private const int DefaultSamples = 5;
 
     public static readonly CommandInfo[] Rows =
     [
         new("exists", -2, Read, CountExisting, KeySpec: KeySpec.All),
         new("touch", -2, Read, CountExisting, KeySpec: KeySpec.All),
         new("type", 2, Read, TypeOf),
+        new("object", 3, Read, DescribeObject, KeySpec: new KeySpec(First: 2, Count: 1)),
+        new("memory", -3, Read, MeasureUsage, Pages, new KeySpec(First: 2, Count: 1)),
         new("del", -2, Write, Delete, Removes, KeySpec.All),
         new("unlink", -2, Write, Delete, Removes, KeySpec.All),
         new("rename", 3, Write, Rename, ReadsValues, KeySpec.Two),
@@ -73,6 +77,62 @@ internal static class KeyCommands
     {
         EntryHead? head = call.Keys.Find(call.Key);
         call.Reply.Status(head is null ? "none" : CollectionValues.NameOf(CollectionValues.KindOf(head.ContentType)));
+    }
+
+    private static void DescribeObject(Call call)
+    {
+        string subcommand = call.OptionAt(1);
+        if (subcommand is not ("ENCODING" or "REFCOUNT" or "IDLETIME" or "FREQ"))
+        {
+            throw new CommandException(Errors.UnknownSubcommand(call.Command.Arguments));
+        }
+
+        if (call.Keys.Find(call.Key) is not { } head)
+        {
+            call.Reply.Null();
+        }
+        else if (subcommand == "REFCOUNT")
+        {
+            call.Reply.Integer(1);
+        }
+        else
+        {
+            Call.Require(subcommand == "ENCODING", "ERR the time and the frequency of accesses are not tracked");
+            call.Reply.Bulk(EncodingOf(head.ContentType));
+        }
+    }
+
+    // Clients know only the names of Redis. Its compact encoding stands for one entry, and its large ones for pages.
+    private static string EncodingOf(string? mediaType) =>
+        CollectionValues.KindOf(mediaType) switch
+        {
+            ValueKind.String => "raw",
+            ValueKind.Stream => "stream",
+            _ when PagedValues.TreeOf(mediaType) is null => "listpack",
+            ValueKind.List => "quicklist",
+            ValueKind.SortedSet => "skiplist",
+            _ => "hashtable",
+        };
+
+    // MEMORY USAGE key [SAMPLES count]
+    private static void MeasureUsage(Call call)
+    {
+        Call.Require(call.OptionAt(1) == "USAGE", Errors.UnknownSubcommand(call.Command.Arguments));
+        Call.Require(call.Count == 3 || (call.Count == 5 && call.OptionAt(3) == "SAMPLES"), Errors.Syntax);
+        long samples = call.Count == 3 ? DefaultSamples : call.IntegerAt(4, min: 0);
+        if (call.Keys.Find(call.Key) is not { } head)
+        {
+            call.Reply.Null();
+            return;
+        }
+
+        long bytes = Encoding.UTF8.GetByteCount(call.Key) + head.ValueBytes;
+        if (PagedValues.TreeOf(head.ContentType) is not null)
+        {
+            bytes += call.Open(call.Key, CollectionValues.KindOf(head.ContentType)).MeasureBytes(samples);
+        }
+
+        call.Reply.Integer(bytes);
     }
 
     private static void Rename(Call call)

@@ -33,6 +33,8 @@ internal sealed record Failure(FailureKind Kind, string Text)
     public static Failure EarlierFailed { get; } =
         NothingDone("the cluster has failed an earlier command of this connection; try again");
 
+    public static Failure NoAdmin { get; } = Denied("NOPERM this command needs a token with the role admin");
+
     public static Failure MaxClients { get; } = new(FailureKind.TooManyClients, "ERR max number of clients reached");
 
     /// <summary>The text without the statement about the outcome, for the log.</summary>

@@ -13,6 +13,9 @@ internal sealed class ClientRuns(RunSender sender, IClient client)
     private IdempotencyToken? _unsettled;
     private TimeSpan _slowRunTime; // the time of the last run, if it had a slow command; otherwise zero
 
+    /// <summary>Called with each command whose time the primary has measured.</summary>
+    public Action<Command, TimeSpan>? OnTimed { get; init; }
+
     /// <summary>True if an earlier run may still take effect.</summary>
     public bool HasUnsettledRun => _unsettled is not null;
 
@@ -24,6 +27,10 @@ internal sealed class ClientRuns(RunSender sender, IClient client)
         if (outcome.Result is { } result)
         {
             _slowRunTime = TimeIfSlow(result.Times ?? []);
+            for (int i = 0; i < result.Times?.Length; i++)
+            {
+                OnTimed?.Invoke(commands[i], result.Times[i]);
+            }
         }
 
         return outcome;

@@ -42,8 +42,17 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
     public ILogger Logger => logger;
 
     /// <summary>Starts a loop that outlives the current request. The loop must handle its exceptions.</summary>
-    public static void RunInBackground(Func<Task> loop) =>
-        ThreadPool.UnsafeQueueUserWorkItem(static loop => _ = loop(), loop, preferLocal: false);
+    public static void RunInBackground(Func<Task> loop)
+    {
+        // The loop must not keep the request's trace. In the simulation, it must stay on the node's scheduler.
+        using AsyncFlowControl flow = ExecutionContext.SuppressFlow();
+        _ = Task.Factory.StartNew(
+            loop,
+            CancellationToken.None,
+            TaskCreationOptions.DenyChildAttach,
+            TaskScheduler.Current
+        );
+    }
 
     /// <summary>Reads a key, or its copy.</summary>
     public ValueTask<ReadResult> GetAsync(string key)
@@ -64,19 +73,19 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
         );
 
     /// <summary>
-    /// Lists a page of keys. <see cref="MaxWait"/> counts from the timestamp <paramref name="began"/>.
+    /// Lists a page of keys. The wait, by default <see cref="MaxWait"/>, counts from the timestamp <paramref name="began"/>.
     /// </summary>
-    public ValueTask<ListResult> ListAsync(ListQuery query, long began)
+    public ValueTask<ListResult> ListAsync(ListQuery query, long began, TimeSpan? maxWait = null)
     {
         var timedOut = new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Node: "", NoAnswer);
-        return WithinMaxWaitAsync(store.ListAsync(query), began, timedOut);
+        return WithinMaxWaitAsync(store.ListAsync(query), began, timedOut, maxWait);
     }
 
     /// <summary>
     /// Returns the result of a call, or <paramref name="late"/> if <see cref="MaxWait"/> has passed since the timestamp
-    /// <paramref name="began"/>.
+    /// <paramref name="began"/>. A caller can choose another <paramref name="maxWait"/>.
     /// </summary>
-    public async ValueTask<T> WithinMaxWaitAsync<T>(ValueTask<T> call, long began, T late)
+    public async ValueTask<T> WithinMaxWaitAsync<T>(ValueTask<T> call, long began, T late, TimeSpan? maxWait = null)
     {
         if (call.IsCompleted)
         {
@@ -86,7 +95,7 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
         Task<T> result = call.AsTask();
         // The cast is needed because only a task without a result allows SuppressThrowing.
         await ((Task)result)
-            .WaitAsync(TimeLeft(began, MaxWait), time)
+            .WaitAsync(TimeLeft(began, maxWait ?? MaxWait), time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         if (!result.IsCompleted)
         {

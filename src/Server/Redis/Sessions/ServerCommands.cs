@@ -15,24 +15,12 @@ namespace Diststore.Server.Redis.Sessions;
 /// <param name="reply">Receives the replies. This writer also holds the session's version of the protocol.</param>
 internal sealed class ServerCommands(Backend backend, IClient client, RespWriter reply)
 {
-    // Clients decide by this version which commands they can use.
-    private const string RedisVersion = "7.4.0";
     private const string DefaultUser = "default";
     private const string WrongAccessTokenError = "WRONGPASS invalid username-password pair or user is disabled.";
     private const string NoTokenRequiredError =
         "ERR AUTH <password> called without any password configured for the default user. "
         + "Are you sure your configuration is correct?";
     private const int MaxNameBytes = 256;
-
-    // The settings of Redis that CONFIG GET reports. The values are fixed, and only describe how Diststore behaves.
-    private static readonly (string Name, string Value)[] ConfigSettings =
-    [
-        ("databases", $"{Databases.Count}"),
-        ("maxmemory-policy", "noeviction"),
-        ("timeout", "0"),
-        ("save", ""),
-        ("appendonly", "yes"),
-    ];
 
     // The reply to COMMAND, which is the same in RESP2 and RESP3.
     private static readonly byte[] AllCommandsReply = RespWriter.Encode(static reply =>
@@ -49,19 +37,14 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     /// <summary>The selected database.</summary>
     public int Database { get; set; }
 
-    // Every process reports Redis' role "master", because clients refuse to write to a replica. That role is unrelated
-    // to the masters of the cluster. "loading:1" is Redis' sign that a server cannot serve commands for now.
-    private (string Name, string Text)[] InfoSections =>
-        [
-            (
-                "Server",
-                $"redis_version:{RedisVersion}\r\nredis_mode:standalone\r\nserver_name:diststore\r\narch_bits:64"
-            ),
-            ("Memory", "maxmemory_policy:noeviction"),
-            ("Persistence", backend.Cluster.Store.HasLostPrimary ? "loading:1" : "loading:0"),
-            ("Replication", "role:master\r\nconnected_slaves:0"),
-            ("Cluster", "cluster_enabled:0"),
-        ];
+    /// <summary>The timestamp at which the session began.</summary>
+    public long ConnectedAt { get; } = backend.Cluster.Time.GetTimestamp();
+
+    public byte[] ClientName => _clientName;
+
+    /// <summary>The fields of CLIENT LIST that describe the client's library.</summary>
+    public string Library =>
+        $"lib-name={Encoding.ASCII.GetString(_libraryName)} lib-ver={Encoding.ASCII.GetString(_libraryVersion)}";
 
     /// <summary>Writes the reply to TIME.</summary>
     public static void WriteTime(RespWriter reply, DateTimeOffset now)
@@ -96,6 +79,12 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         return null;
     }
 
+    public Failure? Role()
+    {
+        reply.Raw("*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n"u8); // as from a Redis that has never had a replica
+        return null;
+    }
+
     public Failure? Function(byte[][] arguments)
     {
         if (Call.Option(arguments[1]) != "FLUSH")
@@ -107,19 +96,10 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         return null;
     }
 
-    public Failure? Config(byte[][] arguments)
-    {
-        switch (Call.Option(arguments[1]))
-        {
-            case "GET" when arguments.Length > 2:
-                WriteMatchingConfig(arguments[2..]);
-                return null;
-            case "SET":
-                return "ERR CONFIG SET failed: clients cannot change the settings of this process";
-            default:
-                return Errors.UnknownSubcommand(arguments);
-        }
-    }
+    public Failure? SlowLog(byte[][] arguments) => backend.SlowLog.Execute(client, arguments, reply);
+
+    /// <summary>Prepares an INFO, a CONFIG or a WAIT. Without a writer, the reply is a known one.</summary>
+    public ServerInfo NewInfo(RespWriter? replies = null) => new(backend, client, Database, replies ?? reply);
 
     // AUTH [user] token
     public Failure? Auth(byte[][] arguments)
@@ -234,7 +214,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     {
         reply.Map(pairs: 7);
         WritePair("server", "redis");
-        WritePair("version", RedisVersion);
+        WritePair("version", ServerInfo.RedisVersion);
         WritePair("proto", reply.Protocol);
         WritePair("id", Id);
         WritePair("mode", "standalone");
@@ -255,36 +235,6 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         reply.Integer(value);
     }
 
-    public Failure? Info(byte[][] arguments)
-    {
-        string[] requested = [.. arguments.Skip(1).Select(Call.Option)];
-        bool wantsAll =
-            requested.Length == 0 || requested.Any(static name => name is "ALL" or "DEFAULT" or "EVERYTHING");
-        IEnumerable<string> sections = InfoSections
-            .Where(section => wantsAll || requested.Contains(section.Name, StringComparer.OrdinalIgnoreCase))
-            .Select(static section => $"# {section.Name}\r\n{section.Text}\r\n");
-        reply.Verbatim(string.Join("\r\n", sections));
-        return null;
-    }
-
-    private void WriteMatchingConfig(byte[][] patterns)
-    {
-        (string Name, string Value)[] found = Array.FindAll(ConfigSettings, setting =>
-            patterns.Any(pattern => MatchesIgnoringCase(pattern, setting.Name))
-        );
-        reply.Map(found.Length);
-        foreach ((string name, string value) in found)
-        {
-            WritePair(name, value);
-        }
-    }
-
-    private static bool MatchesIgnoringCase(byte[] pattern, string settingName)
-    {
-        string lowerCasePattern = Errors.ToShortText(pattern).ToLowerInvariant();
-        return Glob.Matches(Encoding.UTF8.GetBytes(lowerCasePattern), Encoding.ASCII.GetBytes(settingName));
-    }
-
     public Failure? Client(byte[][] arguments)
     {
         switch (Call.Option(arguments[1]))
@@ -301,9 +251,6 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
                 return SetName(ref _libraryName, arguments[3]);
             case "SETINFO" when arguments.Length == 4 && Call.Option(arguments[2]) == "LIB-VER":
                 return SetName(ref _libraryVersion, arguments[3]);
-            case "INFO" when arguments.Length == 2:
-                WriteClientInfo();
-                return null;
             default:
                 return Errors.UnknownSubcommand(arguments);
         }
@@ -319,17 +266,6 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         }
 
         return error;
-    }
-
-    private void WriteClientInfo()
-    {
-        string name = Encoding.ASCII.GetString(_clientName);
-        string library = Encoding.ASCII.GetString(_libraryName);
-        string libraryVersion = Encoding.ASCII.GetString(_libraryVersion);
-        reply.Verbatim(
-            $"id={Id} addr={client.Address} name={name} db={Database} resp={reply.Protocol} "
-                + $"lib-name={library} lib-ver={libraryVersion}\n"
-        );
     }
 
     public Failure? DescribeCommands(byte[][] arguments)
@@ -393,7 +329,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         }
 
         reply.Integer(keys.First);
-        reply.Integer(keys.Count == KeySpec.ToEnd ? -1 : keys.PositionOf(keys.Count - 1));
+        reply.Integer(keys.Count < 0 ? keys.Count : keys.PositionOf(keys.Count - 1));
         reply.Integer(Math.Max(1, keys.Step));
     }
 

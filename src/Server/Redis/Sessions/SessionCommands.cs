@@ -18,10 +18,16 @@ internal static class SessionCommands
         ControlsTransaction
     );
 
+    public static readonly CommandInfo Sentinel = new("sentinel", -2, CommandKind.Listen)
+    {
+        ExecuteAsync = static (session, arguments) => session.NewSentinel().ExecuteAsync(arguments),
+    };
+
     public static readonly CommandInfo[] Rows =
     [
         Alone("scan", -2, static (session, arguments) => session.NewScan().ScanAsync(arguments)),
         Alone("keys", 2, static (session, arguments) => session.NewScan().KeysAsync(arguments[1])),
+        Alone("randomkey", 1, static (session, _) => session.NewScan().RandomKeyAsync(session.Backend)),
         Alone("dbsize", 1, static (session, _) => session.NewScan().CountAsync()),
         Alone("flushdb", -1, static (session, arguments) => session.NewFlush().FlushDatabaseAsync(arguments), Flushes),
         Alone(
@@ -55,19 +61,49 @@ internal static class SessionCommands
         Local("ping", -1, static (session, arguments) => session.Ping(arguments), WhileSubscribed),
         Local("echo", 2, static (session, arguments) => session.Server.Echo(arguments[1])),
         Local("time", 1, static (session, _) => session.Server.Time()),
-        Local("info", -1, static (session, arguments) => session.Server.Info(arguments)),
+        // Inside MULTI, INFO and CONFIG cannot wait for the primary, so they lack its figures.
+        new("info", -1, CommandKind.Session)
+        {
+            Execute = static (session, arguments) => session.Server.NewInfo().Info(arguments),
+            ExecuteAsync = static (session, arguments) => NewInfo(session).InfoAsync(arguments, session.IsSentinel),
+            IsSetupWith = static _ => true,
+        },
+        new("config", -2, CommandKind.Session)
+        {
+            Execute = static (session, arguments) => session.Server.NewInfo().Config(arguments),
+            ExecuteAsync = static (session, arguments) => NewInfo(session).ConfigAsync(arguments),
+            IsSetupWith = static _ => true,
+        },
+        Alone("wait", 3, static (session, arguments) => NewInfo(session).WaitAsync(arguments, countsPrimary: false)),
+        Alone("waitaof", 4, static (session, arguments) => NewInfo(session).WaitAsync(arguments, countsPrimary: true)),
+        Local("slowlog", -2, static (session, arguments) => session.Server.SlowLog(arguments)),
         Local("command", -1, static (session, arguments) => session.Server.DescribeCommands(arguments)),
-        Local("config", -2, static (session, arguments) => session.Server.Config(arguments)),
         new("client", -2, CommandKind.Session)
         {
             Execute = static (session, arguments) => session.Client(arguments),
-            ExecuteAsync = static (session, arguments) => session.Pushes.TrackAsync(arguments),
-            IsSetupWith = static arguments => Call.Option(arguments[1]) is "TRACKING" or "CACHING" or "GETREDIR",
+            ExecuteAsync = ExecuteClientAsync,
+            IsSetupWith = static arguments =>
+                ClientCommands.Has(arguments) || Call.Option(arguments[1]) is "TRACKING" or "CACHING" or "GETREDIR",
         },
+        Sentinel,
+        Local("role", 1, static (session, _) => session.Server.Role()),
         Local("function", -2, static (session, arguments) => session.Server.Function(arguments)),
         Refused("save", 1, "ERR the masters persist each write; for a backup, run 'diststore backup'"),
         Refused("shutdown", -1, "ERR clients cannot stop this process; send it SIGTERM"),
     ];
+
+    private static ServerInfo NewInfo(Session session) => session.Server.NewInfo(session.Replies);
+
+    private static Task<Failure?> ExecuteClientAsync(Session session, byte[][] arguments)
+    {
+        if (!ClientCommands.Has(arguments))
+        {
+            return session.Pushes.TrackAsync(arguments);
+        }
+
+        var commands = new ClientCommands(session, session.Backend, session.Connection, session.Replies);
+        return Task.FromResult(commands.Execute(arguments));
+    }
 
     private static CommandInfo Local(
         string name,
