@@ -185,6 +185,9 @@ internal sealed class NodeGrain(
     public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) =>
         node.GetInvalidationsAsync(request);
 
+    public Task<GatewayInvalidationReply?> PollOnPrimaryAsync(GatewayInvalidationRequest request) =>
+        node.PollOnPrimaryAsync(request);
+
     public Task<FetchReply?[]> FetchAsync(FetchRequest[] requests)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(requests.Length, BatchLimits.MaxRequests);

@@ -71,6 +71,9 @@ internal sealed class RelayGrain(ITransport transport) : Grain, IRelayGrain
     public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) =>
         Target.GetInvalidationsAsync(request);
 
+    public Task<GatewayInvalidationReply?> PollOnPrimaryAsync(GatewayInvalidationRequest request) =>
+        Target.PollOnPrimaryAsync(request);
+
     public Task<FetchReply?[]> FetchAsync(FetchRequest[] requests) => Target.FetchAsync(requests);
 
     public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query) => Target.ReadSnapshotAsync(query);

@@ -119,6 +119,9 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
 
     public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) => CallAsync(p => p.ListFromPrimaryAsync(query));
 
+    public Task<GatewayInvalidationReply?> PollOnPrimaryAsync(GatewayInvalidationRequest request) =>
+        CallAsync(p => p.PollOnPrimaryAsync(request));
+
     public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) =>
         CallAsync(p => p.ExchangeOnPrimaryAsync(request));
 

@@ -26,7 +26,7 @@ namespace Diststore.Core.Nodes;
 /// Thread-safe. Look-ups in this node's own data run on the caller's thread, all else on the node's scheduler, which
 /// owns all mutable state.
 /// </remarks>
-public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
+public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, IPeer
 {
     /// <summary>
     /// Limits the concurrent multi-gets (reads of many keys) that call other nodes. Each multi-get keeps two things in
@@ -35,6 +35,9 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     internal const int MaxMultiGets = 16;
 
     private const string StoppedMessage = ActiveRequests.StoppedMessage;
+
+    // After this time without a primary, the node sends its Redis clients to other nodes.
+    private static readonly TimeSpan MaxTimeWithoutPrimary = TimeSpan.FromSeconds(3);
 
     // The parts of the node. Use a part only on the node's scheduler, unless the part or the used member is marked as
     // thread-safe.
@@ -87,8 +90,6 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         EventRecorder? events = null
     )
     {
-        ArgumentNullException.ThrowIfNull(settings);
-        ArgumentNullException.ThrowIfNull(store);
         _context = new NodeContext
         {
             Settings = settings,
@@ -227,7 +228,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<string?> JoinAsync() => _context.OnSchedulerAsync(new ClusterJoin(_context).RunAsync);
 
     /// <summary>Starts the node's background loops. Call it once, when the transport works.</summary>
-    public void Start() => _ = RunOnSchedulerAsync(StartLoops);
+    public void Start() => _ = _context.RunOnSchedulerAsync(StartLoops);
 
     /// <summary>
     /// Stops the node gracefully. The node sends gateways to other nodes, reports itself as not ready, and hands over
@@ -250,6 +251,23 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <summary>Reports the node as not ready from now on, while it still serves requests. Thread-safe.</summary>
     public void ReportStopping() => _notReadyReason = "the node is stopping";
+
+    /// <inheritdoc/>
+    public RedisLocations Locate()
+    {
+        string? primary = KnownView?.Primary.Name;
+        PingReply[] others = [.. _observer.LastReplies.Where(reply => reply.Id.Name != Name)];
+        bool isRelayed = _context.Relay?.Primary == primary;
+
+        // Polls notice a loss soonest. But they also fail if the primary is only slow, so pings must fail too.
+        bool isSilent = _observer.IsPrimarySilentFor(MaxTimeWithoutPrimary) || _observer.IsIsolated;
+        return new RedisLocations(
+            HasView: primary is not null,
+            IsPrimaryLost: isSilent && _poller.FailingTime >= MaxTimeWithoutPrimary,
+            Primary: isRelayed ? null : Array.Find(others, reply => reply.Id.Name == primary)?.RedisUrl,
+            Others: [.. others.Select(static reply => reply.RedisUrl).OfType<string>()]
+        );
+    }
 
     // Requests of users and gateways: keys.
 
@@ -469,7 +487,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         });
 
     /// <inheritdoc/>
-    public Task AnnounceAsync(MasterView view) => RunOnSchedulerAsync(() => _roleManager.Views.Adopt(view));
+    public Task AnnounceAsync(MasterView view) => _context.RunOnSchedulerAsync(() => _roleManager.Views.Adopt(view));
 
     /// <inheritdoc/>
     public Task<LogReply> FindInLogAsync(LogRequest request) =>
@@ -549,6 +567,10 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         GatewayInvalidationRequest request,
         CancellationToken cancellationToken = default
     ) => ServeAsync(() => _gatewayFeed.HandleAsync(request), whenStopped: null, cancellationToken);
+
+    /// <inheritdoc/>
+    public Task<GatewayInvalidationReply?> PollOnPrimaryAsync(GatewayInvalidationRequest request) =>
+        AsPrimaryAsync(_ => _gatewayFeed.HandleAsync(request), static _ => null);
 
     /// <inheritdoc/>
     public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) =>
@@ -686,13 +708,6 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     private Task<T> AsPrimaryAsync<T>(Func<PrimaryRole, Task<T>> handle, Func<MasterView?, T> refuse) =>
         _context.OnSchedulerAsync(() => _roleManager.AsPrimaryAsync(handle, refuse));
 
-    private Task<bool> RunOnSchedulerAsync(Action action) =>
-        _context.OnSchedulerAsync(() =>
-        {
-            action();
-            return Task.FromResult(true);
-        });
-
     // Polls the primary now, without waiting for the poller's next period. The primary then learns sooner that this
     // node has entered a view or has a new local-only entry.
     private void PollSoon() => _context.RunInBackground(_poller.RefreshAsync());
@@ -700,6 +715,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     private void OnViewEntered()
     {
         _messageHub.OnViewEntered();
+        _poller.ResetFailingTime();
         PollSoon();
     }
 
@@ -709,11 +725,12 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     // FailureReportingStore calls this after a failed disk read. The node ends, because it must never report an
     // unreadable key as "not found".
-    private void OnReadFailed(StoreFailedException reason) => _ = RunOnSchedulerAsync(() => EndWithError(reason));
+    private void OnReadFailed(StoreFailedException reason) =>
+        _ = _context.RunOnSchedulerAsync(() => EndWithError(reason));
 
     // FailureReportingStore calls this after a failed disk write.
     private void OnWriteFailed(StoreFailedException reason) =>
-        _ = RunOnSchedulerAsync(() => ContinueReadOnlyOrEnd(reason));
+        _ = _context.RunOnSchedulerAsync(() => ContinueReadOnlyOrEnd(reason));
 
     // The last in-sync master cannot hand over its role, so it refuses writes and still serves reads. Any other node
     // ends.
@@ -728,7 +745,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     }
 
     // The parts of the node report a fatal error here, through NodeContext.Fail. Any thread.
-    private void OnFailure(Exception reason) => _ = RunOnSchedulerAsync(() => EndUnlessReadOnlyPrimary(reason));
+    private void OnFailure(Exception reason) =>
+        _ = _context.RunOnSchedulerAsync(() => EndUnlessReadOnlyPrimary(reason));
 
     private void EndUnlessReadOnlyPrimary(Exception reason)
     {

@@ -12,6 +12,7 @@ internal sealed class ConnectionStats
     private long _writes;
     private long _errors;
     private long _bytes;
+    private long _sentBytes;
     private RequestCounts _collected; // the counts at the last call of Collect; guarded by the lock of RequestStats
 
     /// <summary>
@@ -19,6 +20,9 @@ internal sealed class ConnectionStats
     /// RequestStats.
     /// </summary>
     public string? TokenName { get; set; }
+
+    /// <summary>The bytes that the transport has taken, with those of TLS.</summary>
+    public long SentBytes => Volatile.Read(ref _sentBytes);
 
     /// <summary>Adds to the number of keys that were read.</summary>
     public void AddReads(int keys) => Interlocked.Add(ref _reads, keys);
@@ -32,7 +36,10 @@ internal sealed class ConnectionStats
     /// <summary>Counts a request that has failed.</summary>
     public void AddError() => Interlocked.Increment(ref _errors);
 
-    /// <summary>Counts bytes that were sent or received.</summary>
+    /// <summary>Counts bytes that were sent.</summary>
+    public void AddSentBytes(long bytes) => Interlocked.Add(ref _sentBytes, bytes);
+
+    /// <summary>Counts bytes that were received.</summary>
     public void AddBytes(long bytes) => Interlocked.Add(ref _bytes, bytes);
 
     /// <summary>Returns the counts since the last call. Callers hold the lock of <see cref="RequestStats"/>.</summary>
@@ -44,7 +51,7 @@ internal sealed class ConnectionStats
             Hits: reads - Volatile.Read(ref _forwarded),
             Writes: Volatile.Read(ref _writes),
             Errors: Volatile.Read(ref _errors),
-            Bytes: Volatile.Read(ref _bytes)
+            Bytes: Volatile.Read(ref _bytes) + SentBytes
         );
         RequestCounts negatedEarlierCounts = _collected.Times(-1);
         RequestCounts added = counts.Plus(negatedEarlierCounts);

@@ -51,6 +51,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private readonly CancellationToken _stopping;
     private readonly RespReader _reader;
     private readonly Session _session;
+    private readonly Acknowledgements _acknowledgements;
     private MemoryLease? _commandMemory;
     private MemoryLease? _replyMemory;
     private Task _sending = Task.CompletedTask; // writes earlier replies to the socket in the background
@@ -77,11 +78,19 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         var lifetime = connection.Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>();
         _stopping = lifetime.ConnectionClosedRequested;
         _session = new Session(services.Backend, this, readsCopies);
+        _acknowledgements = new Acknowledgements(connection, _tracked.Stats, services.Backend.Cluster.Time);
         _reader = new RespReader(services.Backend.MaxValueBytes, TryHoldIncompleteCommand);
         SetPrincipal(principal: null);
+        services.Backend.Sessions[_session.Server.Id] = _session;
     }
 
     public string Address => $"{_connection.RemoteEndPoint}";
+
+    public string LocalAddress => $"{_connection.LocalEndPoint}";
+
+    public string UserName => _principal?.Name ?? "default";
+
+    public long ReceivedAt => _receivedAt;
 
     public Rights Rights { get; private set; }
 
@@ -133,6 +142,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
+        _services.Backend.Sessions.TryRemove(_session.Server.Id, out _);
         _session.StopListening();
         StopCountingAsSubscriber();
         if (!_sending.IsCompleted)
@@ -149,6 +159,12 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
         _commandMemory?.Dispose();
         _replyMemory?.Dispose();
+        await _acknowledgements.EndAsync();
+        if (_stopping.IsCancellationRequested)
+        {
+            // Otherwise each restart would hand out the last jobs twice.
+            await _session.ReceiptSettled;
+        }
     }
 
     public bool TryAuthenticate(string name, string token)
@@ -231,6 +247,45 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             Receive(read);
         }
     }
+
+    public async Task<bool> WaitWhileBlockedAsync(Task wakeUp)
+    {
+        if (TryHoldReplies(_session.Replies.Length))
+        {
+            ReleaseSurplusCommandMemory();
+        }
+
+        // Otherwise blocked clients could keep scarce memory forever.
+        ResumeMinimumRate();
+        bool hasRoom = true;
+        bool isWoken = false; // the first round always runs, or a busy key would hold the earlier replies back
+        while (hasRoom && !_hasInputEnded && !isWoken)
+        {
+            Task<ReadResult> read = SendOutputUntilInputAsync(Input.ReadAsync().AsTask()).AsTask();
+            if (await Task.WhenAny(read, wakeUp) != read)
+            {
+                Input.CancelPendingRead();
+            }
+
+            hasRoom = TryAddToBacklog(await read);
+            await YieldAsync();
+            isWoken = wakeUp.IsCompleted;
+        }
+
+        if (!hasRoom)
+        {
+            _services.Disconnects.OnPipelineTooLong(Address);
+        }
+
+        SuspendMinimumRate();
+        _receivedAt = _services.Backend.Cluster.Time.GetTimestamp(); // the wait is no latency
+        return hasRoom
+            && !_hasInputEnded
+            && !Disconnected.IsCancellationRequested
+            && !_stopping.IsCancellationRequested;
+    }
+
+    public Task<bool> ConfirmRepliesAsync() => _acknowledgements.ConfirmAsync();
 
     public void Disconnect() =>
         ThreadPool.UnsafeQueueUserWorkItem(static connection => connection.Abort(), _connection, preferLocal: false);
@@ -470,6 +525,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         // because a client that has sent all its commands only reads.
         _commandMemory?.ReportProgress(replies.Length);
         _sending = WriteToSocketAsync(replies.Written, _replyMemory);
+        _acknowledgements.OnSending(_sending);
         _replyMemory = null;
         replies.Clear();
     }
@@ -520,17 +576,20 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 Input.CancelPendingRead();
             }
 
-            // Each round adds at most Pipeline.MaxBytes to the backlog, and then lets other connections run.
-            int maxWaitingBytes = Math.Min(_session.WaitingBytes + Pipeline.MaxBytes, MaxBacklogBytes);
-            bool isAllTaken = Receive(await read, maxWaitingBytes);
-            bool isOutOfMemory = !isAllTaken && !TryReserveNextCommand(MaxBacklogBytes);
-            if (isOutOfMemory && await IsStalledAsync(ReadGrace))
+            if (!TryAddToBacklog(await read) && await IsStalledAsync(ReadGrace))
             {
                 CloseBecausePipelineIsTooLong();
             }
 
             await YieldAsync();
         }
+    }
+
+    // Adds at most Pipeline.MaxBytes, so that other connections get their turn. Returns false if the memory is full.
+    private bool TryAddToBacklog(ReadResult read)
+    {
+        int maxWaitingBytes = Math.Min(_session.WaitingBytes + Pipeline.MaxBytes, MaxBacklogBytes);
+        return Receive(read, maxWaitingBytes) || TryReserveNextCommand(MaxBacklogBytes);
     }
 
     private void CloseBecausePipelineIsTooLong()

@@ -26,6 +26,12 @@ internal sealed class FakeListener : IClient
 
     public string Address => "";
 
+    public string LocalAddress => "";
+
+    public string UserName => "";
+
+    public long ReceivedAt => 0;
+
     public Rights Rights => Rights.Write;
 
     public string AllowedKeyPrefix => "";
@@ -77,6 +83,10 @@ internal sealed class FakeListener : IClient
     public void OnCommand(CommandInfo info, string[] keys, Failure? failure, bool isForwarded) => _failure = failure;
 
     public void OnSetupFailed(string error) { }
+
+    public Task<bool> WaitWhileBlockedAsync(Task wakeUp) => throw new NotSupportedException();
+
+    public Task<bool> ConfirmRepliesAsync() => throw new NotSupportedException();
 
     public void TakeArrivedCommands() { }
 

@@ -26,7 +26,11 @@ public sealed class FlushTests
             {
                 OnWrite = async run =>
                 {
-                    await node.WriteAsync(new Write(run.Commands![0].Keys[0], [2], null));
+                    if (run.Commands![0].Keys is [string first, ..])
+                    {
+                        await node.WriteAsync(new Write(first, [2], null));
+                    }
+
                     return await node.WriteAsync(run);
                 },
             },
@@ -115,7 +119,7 @@ public sealed class FlushTests
         {
             // Only the first delete succeeds.
             OnWrite = async run =>
-                reached.TrySetResult() || gate.Task.IsCompleted
+                run.Commands![0].Keys is [] || reached.TrySetResult() || gate.Task.IsCompleted
                     ? await node.WriteAsync(run)
                     : new WriteResult(WriteOutcome.Busy, default, "", "busy"),
         });
@@ -135,7 +139,7 @@ public sealed class FlushTests
 
     [Theory]
     [InlineData("SET 00000 old", 1)] // an earlier write of the client
-    [InlineData("PING", 2)] // the second page of the flush
+    [InlineData("PING", 3)] // the second page of the flush
     public async Task A_run_with_an_unknown_outcome_does_nothing_after_the_flush(string before, int lostRun)
     {
         var time = new TestTime { Runs = true };

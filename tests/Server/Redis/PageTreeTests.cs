@@ -3,6 +3,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Server.Formats;
 using Diststore.Server.Redis.Collections;
+using Diststore.Server.Redis.Protocol;
 using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests.Redis;
@@ -25,6 +26,31 @@ public sealed class PageTreeTests
         {
             Store = new MemoryStore(Guid.Empty, time),
         };
+    }
+
+    [Theory]
+    [InlineData(1, true)]
+    [InlineData(1, false)]
+    [InlineData(100, true)]
+    [InlineData(100, false)]
+    public void The_next_command_does_not_see_an_undone_change(int length, bool wasSaved)
+    {
+        Collection list = Open(ValueKind.List);
+        for (int i = 0; i < length; i++)
+        {
+            list.Items.Insert(rank: 0, new Item(Key: default, "old"u8.ToArray()));
+        }
+
+        list.Save();
+        list = Open(ValueKind.List);
+        list.Items.Replace(rank: 0, new Item(Key: default, "new"u8.ToArray()));
+        if (wasSaved)
+        {
+            list.Save();
+        }
+
+        _keys.UndoStep();
+        Assert.Equal("old", TextOf(Collection.Open(_keys, Key, ValueKind.List, PageBytes).Items[0].Value));
     }
 
     [Theory]
@@ -156,6 +182,12 @@ public sealed class PageTreeTests
 
     private Collection Open(ValueKind kind)
     {
+        // Some commands find the trees of the command before, and the others parse the stored pages.
+        if (_keys.Random.Next(2) == 0)
+        {
+            _keys.Parsed.Clear();
+        }
+
         _keys.BeginCommand();
         _keys.BeginStep();
         return Collection.Open(_keys, Key, kind, PageBytes);
@@ -167,7 +199,7 @@ public sealed class PageTreeTests
         while (_keys.Changes.FirstOrDefault(IsDueRow) is { } row)
         {
             _keys.BeginCommand();
-            DueRows.DoNextStep(_keys, row.Key, row.Value!, PageBytes);
+            DueRows.DoNextStep(_keys, row.Key, row.Value!, new RespWriter(), PageBytes);
             _dueSteps++;
         }
 

@@ -1,12 +1,17 @@
 using System.Net;
+using System.Text;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Server.Connections.Tls;
 using Diststore.Server.Http;
 using Diststore.Server.Redis;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Commands;
+using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Settings;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
@@ -20,7 +25,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Diststore.Server.Tests.Redis;
 
 /// <summary>One node in memory with both ports of the Redis protocol.</summary>
-internal sealed class TestServer(WebApplication app, Node node, TestLog log) : IAsyncDisposable
+internal sealed class TestServer(WebApplication app, Node node, MemoryStore stored, TestLog log) : IAsyncDisposable
 {
     private const string Name = "test";
 
@@ -29,6 +34,8 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
     public TestLog Log => log;
 
     public IServiceProvider Services => app.Services;
+
+    public Backend Backend => Services.GetRequiredService<Backend>();
 
     /// <summary>The port for the newest values.</summary>
     public int Port => new Uri(app.Urls.First()).Port;
@@ -41,10 +48,12 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
         bool requiresTls = false,
         Func<Node, IDiststore>? store = null,
         TimeProvider? portTime = null,
+        Uri? announced = null,
+        TimeProvider? nodeTime = null,
         int pageBytes = 4096
     )
     {
-        TimeProvider time = TimeProvider.System;
+        TimeProvider time = nodeTime ?? TimeProvider.System;
         var transport = new SingleNodeTransport(Name, time, new Random());
         var usual = new NodeSettings
         {
@@ -72,13 +81,19 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
         builder.Services.AddDiststoreHttp(configure);
         foreach (bool readsCopies in (bool[])[false, true])
         {
-            var port = new RedisPort(new IPEndPoint(IPAddress.Loopback, 0), readsCopies, certificates, requiresTls);
+            var port = new RedisPort(
+                new IPEndPoint(IPAddress.Loopback, 0),
+                readsCopies,
+                certificates,
+                requiresTls,
+                announced
+            );
             builder.ListenForRedis(port, _ => store?.Invoke(node) ?? node, allowsFlush);
         }
 
         WebApplication app = builder.Build();
         await app.StartAsync();
-        return new TestServer(app, node, log);
+        return new TestServer(app, node, memory, log);
     }
 
     public Task<Wire> ConnectAsync(bool readsCopies = false) =>
@@ -91,6 +106,24 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
                 static key => key.Key
             ),
         ];
+
+    /// <summary>Returns the ids of the stored receipts.</summary>
+    public async Task<string[]> ReceiptsAsync()
+    {
+        var scan = new HeadScan(InternalKeys.DueRow(Receipts.TreeId), After: null, ListQuery.MaxLimit, int.MaxValue);
+        return [.. (await stored.ScanHeadsAsync(scan)).Heads.Select(row => row.Key[scan.Prefix.Length..])];
+    }
+
+    /// <summary>Runs a command in database 0 as another process would, so the ports know nothing of it.</summary>
+    public async Task RunElsewhereAsync(string text, string? attemptId = null)
+    {
+        byte[][] arguments = Array.ConvertAll(text.Split(' '), Encoding.Latin1.GetBytes);
+        CommandInfo info = CommandTable.Find(arguments[0])!;
+        info.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys);
+        Command command = info.ToCommand(arguments, keys, protocol: 2) with { AttemptId = attemptId };
+        WriteResult result = await node.WriteAsync(Transaction.OfRun([command], token: null, Command.MaxBytes));
+        Assert.NotEqual((byte)'-', result.Run!.Replies[0]![0]);
+    }
 
     public async ValueTask DisposeAsync()
     {

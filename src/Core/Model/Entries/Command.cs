@@ -23,6 +23,10 @@ namespace Diststore.Core.Model.Entries;
 /// </param>
 /// <param name="Work">The kind of work that the command needs, including its parts.</param>
 /// <param name="Scope">The keys and channels that a script may use; null for other commands.</param>
+/// <param name="AttemptId">
+/// The unique id of an attempt of a blocking command, which names its receipt; null if the command must not block.
+/// </param>
+/// <param name="HasWaited">True if an earlier attempt has found nothing.</param>
 [GenerateSerializer, Immutable, Alias("diststore.command")]
 public sealed record Command(
     [property: Id(0)] byte[][] Arguments,
@@ -32,7 +36,9 @@ public sealed record Command(
     [property: Id(4)] Command[]? Parts = null,
     [property: Id(5)] LogPosition[]? Versions = null,
     [property: Id(6)] CommandWork Work = CommandWork.Light,
-    [property: Id(7)] ScriptScope? Scope = null
+    [property: Id(7)] ScriptScope? Scope = null,
+    [property: Id(8)] string? AttemptId = null,
+    [property: Id(9)] bool HasWaited = false
 )
 {
     /// <summary>
@@ -91,7 +97,8 @@ public sealed record Command(
     }
 
     /// <summary>
-    /// Returns the command that does the next step of a due row's work. Its reply is empty, or an error.
+    /// Returns the command that does the next step of a due row's work. Its reply is empty, an error, or a status
+    /// that says why the elements of a receipt were dropped.
     /// </summary>
     public static Command OfDueRow(string key)
     {

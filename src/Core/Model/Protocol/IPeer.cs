@@ -93,6 +93,10 @@ public interface IPeer : INamedNode
     [Alias("GetInvalidations"), ResponseTimeout(CallTimeouts.Limit)]
     Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request);
 
+    /// <summary>Answers a poll that another node has passed on. Returns null if this node is not the primary.</summary>
+    [Alias("PollOnPrimary"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<GatewayInvalidationReply?> PollOnPrimaryAsync(GatewayInvalidationRequest request);
+
     /// <summary>
     /// Reads up to <c>BatchLimits.MaxRequests</c> keys that this node can serve. A reply that does not fit into
     /// <c>BatchLimits.MaxResponseBytes</c> is <see langword="null"/>. The first reply is always included.

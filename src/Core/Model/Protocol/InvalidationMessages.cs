@@ -101,13 +101,18 @@ public sealed record InvalidationReply(
 /// The <see cref="GatewayInvalidationReply.LastInvalidation"/> of the previous reply, so that the node does not send
 /// the keys of the same datagrams again.
 /// </param>
+/// <param name="IsForPrimary">
+/// True if the node must pass the poll on to the primary, because the caller needs each change at once. Without
+/// multicast, other nodes learn of a change only by their next poll.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.gatewayinvalidationrequest")]
 public sealed record GatewayInvalidationRequest(
     [property: Id(0)] Guid History,
     [property: Id(1)] LogPosition? Since,
     [property: Id(2)] TimeSpan Wait,
     [property: Id(3)] TimeSpan MaxAge,
-    [property: Id(4)] InvalidationNumber LastInvalidation
+    [property: Id(4)] InvalidationNumber LastInvalidation,
+    [property: Id(5)] bool IsForPrimary = false
 )
 {
     /// <summary>The maximum of <see cref="Wait"/>.</summary>

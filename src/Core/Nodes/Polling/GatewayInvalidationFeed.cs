@@ -82,6 +82,14 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     public async Task<GatewayInvalidationReply?> HandleAsync(GatewayInvalidationRequest request)
     {
         TimeSpan wait = LimitToMaxWait(request.Wait);
+
+        // This node's own polls go on, so its freshness and its check of the primary do not depend on this call.
+        if (request.IsForPrimary && roleManager.Views.Active is { } view && view.Primary.Name != context.Self.Name)
+        {
+            TimeSpan timeout = wait + LimitToMaxWait(request.MaxAge);
+            return await context.CallAsync(view.Primary.Name, peer => peer.PollOnPrimaryAsync(request), timeout);
+        }
+
         bool isUpToDate = DataAge is not null && HasAllChanges(request);
         bool mayWait = wait > TimeSpan.Zero && isUpToDate;
         bool isBusy = mayWait && _waitingPolls >= MaxWaiting;

@@ -1,4 +1,3 @@
-using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -21,7 +20,7 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
     // takes less, but with that time a client would wait for a hundred steps after a command of one second.
     private static readonly TimeSpan DueRunTime = TimeSpan.FromMilliseconds(100);
 
-    private string? _lastDueRowError;
+    private byte[]? _lastDueRowError;
 
     /// <summary>Runs until the role ends. The cost depends only on the number of expired entries.</summary>
     public async Task RunAsync()
@@ -75,13 +74,14 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
         bool hasWorked = false;
         foreach (byte[]? stepReply in reply.Run?.Replies ?? [])
         {
-            string? error = stepReply!.Length == 0 ? null : Encoding.UTF8.GetString(stepReply).Trim();
-            hasWorked |= error is null;
-            if (error is not null && error != _lastDueRowError)
+            bool hasFailed = stepReply is [(byte)'-', ..];
+            hasWorked |= !hasFailed;
+            if (!stepReply.AsSpan().SequenceEqual(_lastDueRowError))
             {
-                _lastDueRowError = error;
-                context.Log.DueRowFailed(error);
+                context.Log.DueRowReplied(stepReply);
             }
+
+            _lastDueRowError = hasFailed ? stepReply : _lastDueRowError;
         }
 
         return hasWorked;

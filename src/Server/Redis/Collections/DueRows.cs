@@ -2,6 +2,8 @@ using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Server.Formats;
+using Diststore.Server.Redis.Blocking;
+using Diststore.Server.Redis.Protocol;
 
 namespace Diststore.Server.Redis.Collections;
 
@@ -36,12 +38,16 @@ internal static class DueRows
     }
 
     /// <summary>Does the next step of a due row's work.</summary>
-    public static void DoNextStep(KeySpace keys, string key, byte[] row, int pageBytes)
+    public static void DoNextStep(KeySpace keys, string key, byte[] row, RespWriter reply, int pageBytes)
     {
         // The step stores the row again if work is left.
         keys.DeleteExisting(key);
         (string treeId, string work) = InternalKeys.ReadDueRow(key);
-        if (work.Length == 0)
+        if (treeId == Receipts.TreeId)
+        {
+            Receipts.PutElementsBack(keys, row, reply, pageBytes);
+        }
+        else if (work.Length == 0)
         {
             DeleteDroppedPages(keys, key, treeId, row);
         }

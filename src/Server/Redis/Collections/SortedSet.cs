@@ -70,6 +70,16 @@ internal sealed class SortedSet(Collection collection)
         Index.Set(name, key.AsMemory(0, ScoreBytes));
     }
 
+    /// <summary>Adds an item of the first tree, unless the set has its member.</summary>
+    public void AddIfAbsent(Item item)
+    {
+        Member member = MemberOf(item);
+        if (ScoreOf(member.Name.Span) is null)
+        {
+            Set(member.Name.Span, member.Score);
+        }
+    }
+
     /// <summary>Removes a member. Returns whether it existed.</summary>
     public bool Remove(ReadOnlySpan<byte> name) => RemoveFromMembers(name) && Index.Remove(name);
 

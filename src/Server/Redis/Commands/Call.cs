@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Formats;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Collections;
 using Diststore.Server.Redis.Protocol;
 
@@ -62,6 +63,25 @@ internal readonly record struct Call(
     /// <summary>Reads a number that may have a fraction, or be infinite.</summary>
     public double FloatAt(int index, string error = Errors.NoFloat) =>
         Numbers.ParseFloat(this[index]) ?? throw new CommandException(error);
+
+    /// <summary>
+    /// Replies that the session must wait for a change of a key, and then send the command again. Returns false, and
+    /// writes nothing, if the command must not block, as in a transaction or a script.
+    /// </summary>
+    /// <param name="nextArguments">Replaces all arguments, with the name, for the next attempts.</param>
+    public bool TryBlock(byte[][]? nextArguments = null)
+    {
+        if (Command.AttemptId is not null)
+        {
+            Reply.Raw(NothingFound.ReplyOf(nextArguments ?? []));
+        }
+
+        return Command.AttemptId is not null;
+    }
+
+    /// <summary>Returns whether a key has got another type while the command waits. That is no error.</summary>
+    public bool WaitsDespiteType(string key, ValueKind kind) =>
+        Command.HasWaited && CollectionValues.KindOf(Keys.Find(key)?.ContentType) != kind;
 
     /// <summary>Returns the value of a string; null if the key does not exist.</summary>
     public byte[]? StringOf(string key)

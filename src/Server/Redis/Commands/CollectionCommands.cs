@@ -1,4 +1,5 @@
 using Diststore.Server.Formats;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Collections;
 using Diststore.Server.Redis.Protocol;
 
@@ -74,19 +75,35 @@ internal static class CollectionCommands
             Call.Require(call.Count == sideAt + 3, Errors.Syntax);
         }
 
+        PopFromFirst(call, kind, side, count, replyLength: 2, pop);
+    }
+
+    /// <summary>Pops from the first key that exists, or blocks. The reply begins with the key.</summary>
+    public static void PopFromFirst(
+        Call call,
+        ValueKind kind,
+        Side side,
+        long count,
+        int replyLength,
+        Action<Call, Collection, Side, long> pop
+    )
+    {
+        string[] keys = call.Command.Keys;
         for (int i = 0; i < keys.Length; i++)
         {
-            Collection collection = call.Open(keys[i], kind);
-            if (collection.Items.Count > 0)
+            if (!call.WaitsDespiteType(keys[i], kind) && call.Open(keys[i], kind) is { Items.Count: > 0 } collection)
             {
-                call.Reply.Array(2);
+                call.Reply.Array(replyLength);
                 call.Reply.Bulk(call[call.Info.Keys.PositionOf(i)]);
-                pop(call, collection, side, count);
+                pop(call, collection, side, Receipts.Write(call, keys[i], collection, side, count));
                 return;
             }
         }
 
-        call.Reply.NullArray();
+        if (!call.TryBlock())
+        {
+            call.Reply.NullArray();
+        }
     }
 
     /// <summary>HSCAN, SSCAN and ZSCAN. As in Redis, the pattern filters a page after it was read.</summary>

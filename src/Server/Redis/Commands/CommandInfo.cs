@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Sessions;
 
@@ -113,6 +114,11 @@ internal sealed record CommandInfo(
     /// </summary>
     public Func<byte[][], int?>? SecondKeyDatabase { get; init; }
 
+    /// <summary>
+    /// Returns how the arguments make it wait; null if they do not, or are wrong. See <see cref="Call.TryBlock"/>.
+    /// </summary>
+    public Func<byte[][], BlockSpec?>? BlocksWith { get; init; }
+
     /// <summary>Executes it in the session, without the cluster. Writes the reply, or returns the failure.</summary>
     public Func<Session, byte[][], Failure?>? Execute { get; init; }
 
@@ -162,12 +168,13 @@ internal sealed record CommandInfo(
     /// </summary>
     public string? FindKeys(byte[][] arguments, int database, string allowedPrefix, out string[] keys)
     {
-        int count = Keys.CountIn(arguments);
+        KeySpec spec = Keys.In(arguments);
+        int count = spec.CountIn(arguments);
         keys = count > 0 ? new string[count] : [];
         int secondKeyDatabase = SecondKeyDatabase?.Invoke(arguments) ?? database;
         for (int i = 0; i < count; i++)
         {
-            string? key = Databases.ToStored(i == 1 ? secondKeyDatabase : database, arguments[Keys.PositionOf(i)]);
+            string? key = Databases.ToStored(i == 1 ? secondKeyDatabase : database, arguments[spec.PositionOf(i)]);
             if (key is null)
             {
                 keys = [];

@@ -1,5 +1,7 @@
+using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Collections;
 using Diststore.Server.Redis.Protocol;
 
@@ -11,6 +13,11 @@ namespace Diststore.Server.Redis.Commands;
 /// </summary>
 internal static class InternalCommands
 {
+    // These commands have the key of a due row as their argument, because a gateway may not name internal keys.
+    public const byte DeleteRowName = 10;
+    public const byte DoRowName = 11;
+    public const byte FlushReceiptsName = 12;
+
     private const byte LiteralName = 0;
     private const byte DeleteName = 1;
 
@@ -29,6 +36,16 @@ internal static class InternalCommands
         byte[] name = [DeleteName];
         return new Command([name], keys);
     }
+
+    /// <summary>Returns a command without keys.</summary>
+    public static Command Of(byte name, params string[] arguments) =>
+        new(
+            [
+                [name],
+                .. arguments.Select(Encoding.UTF8.GetBytes),
+            ],
+            Keys: []
+        );
 
     /// <summary>Evaluates a command and returns true, if it is an internal one.</summary>
     public static bool TryEvaluate(Command command, KeySpace keys, RespWriter reply, int pageBytes)
@@ -49,9 +66,20 @@ internal static class InternalCommands
             case Command.DueRowName:
                 DoOrPostpone(command.Keys[0], keys, reply, pageBytes);
                 return true;
+            case DoRowName:
+                DoOrPostpone(TextAt(1), keys, reply, pageBytes);
+                return true;
+            case DeleteRowName when InternalKeys.IsDueRow(TextAt(1)):
+                keys.DeleteExisting(TextAt(1));
+                return true;
+            case FlushReceiptsName when InternalKeys.IsDueRow(TextAt(1)):
+                reply.Raw(Encoding.UTF8.GetBytes(Receipts.FlushStep(keys, TextAt(1), TextAt(2), TextAt(3))));
+                return true;
             default:
                 return false;
         }
+
+        string TextAt(int index) => Encoding.UTF8.GetString(command.Arguments[index]);
     }
 
     // A due row that fails again and again, as on a damaged page, must not hold up the other rows and the expiries.
@@ -65,7 +93,7 @@ internal static class InternalCommands
         keys.BeginStep();
         try
         {
-            DueRows.DoNextStep(keys, dueRow, work, pageBytes);
+            DueRows.DoNextStep(keys, dueRow, work, reply, pageBytes);
             keys.EndStep();
         }
         catch (Exception exception)

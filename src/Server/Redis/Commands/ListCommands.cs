@@ -1,4 +1,5 @@
 using Diststore.Server.Formats;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Collections;
 using Diststore.Server.Redis.Protocol;
 using static Diststore.Server.Redis.Commands.CollectionCommands;
@@ -10,6 +11,8 @@ namespace Diststore.Server.Redis.Commands;
 /// <summary>The commands for lists. A list is a <see cref="PageTree"/>, and an index is a rank in it.</summary>
 internal static class ListCommands
 {
+    private const string Line = "list";
+
     public static readonly CommandInfo[] Rows =
     [
         new("lpush", -3, Write, static call => Push(call, Side.Left), Pages | Grows),
@@ -21,6 +24,15 @@ internal static class ListCommands
         new("lmpop", -4, Write, PopFromFirstList, Pages | Removes, KeySpec.CountedAt(1)),
         new("lmove", 5, Write, static call => Move(call, call.SideAt(3), call.SideAt(4)), Pages | Removes, KeySpec.Two),
         new("rpoplpush", 3, Write, static call => Move(call, Side.Right, Side.Left), Pages | Removes, KeySpec.Two),
+        BlockingPopRow("blpop", Side.Left),
+        BlockingPopRow("brpop", Side.Right),
+        BlockSpec.WithTimeout(
+            new("blmpop", -5, Write, PopFromFirstList, Pages | Removes, KeySpec.CountedAt(2)),
+            Line,
+            timeoutAt: 1
+        ),
+        BlockingMoveRow("blmove", 6, static call => Move(call, call.SideAt(3), call.SideAt(4))),
+        BlockingMoveRow("brpoplpush", 4, static call => Move(call, Side.Right, Side.Left)),
         new("llen", 2, Read, static call => Count(call, ValueKind.List), Pages),
         new("lindex", 3, Read, Get, Pages),
         new("lrange", 4, Read, GetRange, Pages),
@@ -30,6 +42,33 @@ internal static class ListCommands
         new("ltrim", 4, Write, Trim, Pages | Removes),
         new("lrem", 4, Write, Remove, Pages | Removes),
     ];
+
+    public static void Add(PageTree items, Side side, Item item) =>
+        items.Insert(side == Side.Left ? 0 : items.Count, item);
+
+    /// <summary>Returns up to so many items, beginning at a side.</summary>
+    public static IEnumerable<Item> ReadFrom(PageTree items, Side side, long count) =>
+        items.Read(side.RankOf(position: 0, items.Count), Math.Min(count, items.Count), side == Side.Right);
+
+    private static CommandInfo BlockingPopRow(string name, Side side)
+    {
+        return BlockSpec.WithTimeout(
+            new(name, -3, Write, Evaluate, Pages | Removes, KeySpec.AllButLast),
+            Line,
+            timeoutAt: ^1
+        );
+
+        void Evaluate(Call call) => PopFromFirst(call, ValueKind.List, side, count: 1, replyLength: 2, PopOne);
+    }
+
+    // The element stays in the second list, so it needs no receipt.
+    private static CommandInfo BlockingMoveRow(string name, int arity, Action<Call> move) =>
+        BlockSpec.WithTimeout(
+            new(name, arity, Write, move, Pages | Removes, KeySpec.Two),
+            Line,
+            timeoutAt: ^1,
+            isMove: true
+        );
 
     private static Collection Open(Call call) => call.Open(call.Key, ValueKind.List);
 
@@ -55,8 +94,7 @@ internal static class ListCommands
         Collection list = Open(call);
         if (list.Items.Count > 0 && count is null)
         {
-            call.Reply.Bulk(Take(list.Items, side, count: 1)[0].Value.Span);
-            list.Save();
+            PopOne(call, list, side, count: 1);
         }
         else if (count is null)
         {
@@ -75,6 +113,12 @@ internal static class ListCommands
     private static void PopFromFirstList(Call call) =>
         PopFromFirst(call, ValueKind.List, index => call.SideAt(index), PopMany);
 
+    private static void PopOne(Call call, Collection list, Side side, long count)
+    {
+        call.Reply.Bulk(Take(list.Items, side, count)[0].Value.Span);
+        list.Save();
+    }
+
     private static void PopMany(Call call, Collection list, Side side, long count)
     {
         List<Item> taken = Take(list.Items, side, count);
@@ -84,10 +128,13 @@ internal static class ListCommands
 
     private static void Move(Call call, Side from, Side to)
     {
-        Collection source = Open(call);
-        if (source.Items.Count == 0)
+        if (call.WaitsDespiteType(call.Key, ValueKind.List) || Open(call) is not { Items.Count: > 0 } source)
         {
-            call.Reply.Null();
+            if (!call.TryBlock())
+            {
+                call.Reply.Null();
+            }
+
             return;
         }
 
@@ -235,9 +282,6 @@ internal static class ListCommands
         call.Reply.Integer(removed);
     }
 
-    private static void Add(PageTree items, Side side, Item item) =>
-        items.Insert(side == Side.Left ? 0 : items.Count, item);
-
     // Removes up to so many elements from a side, and returns them. The caller saves the list.
     private static List<Item> Take(PageTree items, Side side, long count)
     {
@@ -248,9 +292,6 @@ internal static class ListCommands
 
     private static void RemoveAt(PageTree items, Side side, RankRange positions) =>
         items.Remove(side.RanksOf(positions, items.Count).First, positions.Count);
-
-    private static IEnumerable<Item> ReadFrom(PageTree items, Side side, long count) =>
-        items.Read(side.RankOf(position: 0, items.Count), Math.Min(count, items.Count), side == Side.Right);
 
     // Returns the positions of a value, counted from a side. Reads pages only as far as the caller goes.
     private static IEnumerable<long> Find(PageTree items, byte[] value, Side side, long maxLength = 0)

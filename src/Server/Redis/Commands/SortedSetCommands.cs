@@ -1,5 +1,6 @@
 using System.Text;
 using Diststore.Server.Formats;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Collections;
 using Diststore.Server.Redis.Protocol;
 using static Diststore.Server.Redis.Commands.CollectionCommands;
@@ -11,6 +12,8 @@ namespace Diststore.Server.Redis.Commands;
 /// <summary>The commands for a <see cref="SortedSet"/>. See also <see cref="SortedSetRanges"/>.</summary>
 internal static class SortedSetCommands
 {
+    private const string Line = "sorted set";
+
     public static readonly CommandInfo[] Rows =
     [
         new("zadd", -4, Write, static call => Add(call, AddOptions.None), Pages | Grows),
@@ -19,6 +22,13 @@ internal static class SortedSetCommands
         new("zpopmin", -2, Write, static call => Pop(call, Side.Left), Pages | Removes),
         new("zpopmax", -2, Write, static call => Pop(call, Side.Right), Pages | Removes),
         new("zmpop", -4, Write, PopFromFirstSet, Pages | Removes, KeySpec.CountedAt(1)),
+        BlockingPopRow("bzpopmin", Side.Left),
+        BlockingPopRow("bzpopmax", Side.Right),
+        BlockSpec.WithTimeout(
+            new("bzmpop", -5, Write, PopFromFirstSet, Pages | Removes, KeySpec.CountedAt(2)),
+            Line,
+            timeoutAt: 1
+        ),
         new("zcard", 2, Read, static call => Count(call, ValueKind.SortedSet), Pages),
         new("zscore", 3, Read, static call => WriteScore(call, Open(call).ScoreOf(call[2])), Pages),
         new("zmscore", -3, Read, GetScores, Pages),
@@ -70,6 +80,17 @@ internal static class SortedSetCommands
                 targetAndInputs
             ),
         ];
+    }
+
+    private static CommandInfo BlockingPopRow(string name, Side side)
+    {
+        return BlockSpec.WithTimeout(
+            new(name, -3, Write, Evaluate, Pages | Removes, KeySpec.AllButLast),
+            Line,
+            timeoutAt: ^1
+        );
+
+        void Evaluate(Call call) => PopFromFirst(call, ValueKind.SortedSet, side, count: 1, replyLength: 3, PopOne);
     }
 
     private static SortedSet Open(Call call) => new(call.Open(call.Key, ValueKind.SortedSet));
@@ -198,6 +219,13 @@ internal static class SortedSetCommands
 
     private static void PopFromFirstSet(Call call) =>
         PopFromFirst(call, ValueKind.SortedSet, index => call.SideAt(index, "MIN", "MAX"), PopMany);
+
+    private static void PopOne(Call call, Collection collection, Side side, long count)
+    {
+        Member member = Take(collection, side, count)[0];
+        call.Reply.Bulk(member.Name.Span);
+        call.Reply.Double(member.Score);
+    }
 
     // Unlike other replies, this one has nested pairs in RESP2 too.
     private static void PopMany(Call call, Collection collection, Side side, long count)

@@ -2,6 +2,7 @@ using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Sessions;
@@ -31,9 +32,14 @@ internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
 /// Implements CLIENT TRACKING: notifies the clients of this process when keys in their near caches change. While any
 /// client tracks keys, the tracker polls the node for invalidations. If the tracker may have missed invalidations, it
 /// makes the clients drop all keys. A "stored" key is a client's key in the form that the cluster stores: with the
-/// prefix of its database, and encoded if necessary. Thread-safe.
+/// prefix of its database, and encoded if necessary. The same poll wakes the <see cref="Waiters"/>. Thread-safe.
 /// </summary>
-internal sealed partial class KeyTracker(ClusterCalls cluster, PushMessages pushes, MessageRouter messages)
+internal sealed partial class KeyTracker(
+    ClusterCalls cluster,
+    PushMessages pushes,
+    MessageRouter messages,
+    Waiters waiters
+)
 {
     /// <summary>
     /// The channel to which a client subscribes to get the redirected invalidations of other clients.
@@ -46,6 +52,10 @@ internal sealed partial class KeyTracker(ClusterCalls cluster, PushMessages push
     private static readonly TimeSpan MaxInvalidationAge = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan PollTimeout = TimeSpan.FromMilliseconds(600);
     private static readonly TimeSpan PauseAfterChanges = TimeSpan.FromMilliseconds(2);
+
+    // A pause delays waiters. So it begins only after several polls with changes of other keys, and grows slowly.
+    private const int PollsPerPauseMillisecond = 4;
+    private const int MaxPauseMilliseconds = 10;
 
     private readonly Lock _lock = new(); // guards the next three fields
     private readonly HashSet<Tracking> _clients = [];
@@ -81,6 +91,15 @@ internal sealed partial class KeyTracker(ClusterCalls cluster, PushMessages push
 
         await firstPollEnded;
         return null;
+    }
+
+    /// <summary>Starts the poll, unless it runs. Its first reply wakes all waiters, so they miss no change.</summary>
+    public void PollForWaiters()
+    {
+        lock (_lock)
+        {
+            _firstPoll ??= StartPolling();
+        }
     }
 
     public void Remove(Tracking tracking)
@@ -122,9 +141,10 @@ internal sealed partial class KeyTracker(ClusterCalls cluster, PushMessages push
     /// </summary>
     public void OnWritten(Command command)
     {
-        // If no loop polls, no client tracks keys.
+        // If no loop polls, no client tracks keys or is blocked.
         if (_firstPoll is not null)
         {
+            waiters.Wake(command.AllKeys);
             NotifyKeyTrackers(command.AllKeys);
         }
     }
@@ -134,6 +154,7 @@ internal sealed partial class KeyTracker(ClusterCalls cluster, PushMessages push
     {
         if (_firstPoll is not null)
         {
+            waiters.Wake(changes.Select(static change => change.Key));
             NotifyKeyTrackers(changes.Select(static change => change.Key));
         }
     }
@@ -180,8 +201,10 @@ internal sealed partial class KeyTracker(ClusterCalls cluster, PushMessages push
             LastInvalidation: default
         );
         FreshnessTimestamp currentAsOf = FreshnessTimestamp.Never;
+        int uselessPolls = 0; // in a row; they had changes, but none for a waiter
         while (!TryStopPolling())
         {
+            request = request with { IsForPrimary = waiters.NeedsPoll };
             FreshnessTimestamp sentAt = FreshnessTimestamp.Now(cluster.Time);
             GatewayInvalidationReply? reply = await PollOnceOrNullAsync(request);
             if (reply?.Page is { } page)
@@ -200,8 +223,15 @@ internal sealed partial class KeyTracker(ClusterCalls cluster, PushMessages push
                 string[] keys = [.. page.Changes.Select(static change => change.Key).Distinct()];
                 NotifyKeyTrackers(keys);
                 NotifyPrefixTrackers(keys);
+                bool hasWoken = waiters.Wake(keys);
+                uselessPolls = hasWoken || keys.Length == 0 ? 0 : uselessPolls + 1;
+                if (page.RequiresReset)
+                {
+                    waiters.WakeAll();
+                }
             }
 
+            waiters.RetryIfDue();
             bool isStale = currentAsOf.Age(cluster.Time) > MaxInvalidationAge;
             bool mayHaveMissedChanges = isStale || reply?.Page.RequiresReset == true;
 
@@ -220,19 +250,23 @@ internal sealed partial class KeyTracker(ClusterCalls cluster, PushMessages push
             if (!hasMorePages)
             {
                 bool mustBackOff = isStale || reply is null || reply.IsBusy;
-                await Task.Delay(mustBackOff ? ClusterCalls.RetryPause : PauseAfterChanges, cluster.Time);
+                TimeSpan pause = request.IsForPrimary ? PauseForWaiters(uselessPolls) : PauseAfterChanges;
+                await Task.Delay(mustBackOff ? ClusterCalls.RetryPause : pause, cluster.Time);
             }
         }
 
         firstPollEnded.TrySetResult();
     }
 
-    // Marks the loop as ended, and returns true, if no client tracks keys. The next client then starts a new loop.
+    private static TimeSpan PauseForWaiters(int uselessPolls) =>
+        TimeSpan.FromMilliseconds(Math.Clamp(uselessPolls / PollsPerPauseMillisecond, 0, MaxPauseMilliseconds));
+
+    // Marks the loop as ended, and returns true, if no client needs it. The next client then starts a new loop.
     private bool TryStopPolling()
     {
         lock (_lock)
         {
-            if (_clients.Count > 0)
+            if (_clients.Count > 0 || waiters.NeedsPoll)
             {
                 return false;
             }

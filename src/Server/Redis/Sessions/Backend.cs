@@ -1,7 +1,10 @@
+using System.Collections.Concurrent;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Pushes;
+using Diststore.Server.Redis.Sentinel;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Redis.Sessions;
@@ -28,8 +31,12 @@ internal sealed class Backend
     {
         Cluster = new ClusterCalls(store, time, logger, stopping);
         Runs = new RunSender(Cluster, random, maxValueBytes);
-        Messages = new MessageRouter(Cluster, Pushes, (IMessageBus)store, RandomIds.Create(random));
-        Tracker = new KeyTracker(Cluster, Pushes, Messages);
+        Guid processId = RandomIds.Create(random);
+        Receipts = new ReceiptSender(Cluster, Runs, processId);
+        Waiters = new Waiters(time);
+        Messages = new MessageRouter(Cluster, Pushes, (IMessageBus)store, processId);
+        Tracker = new KeyTracker(Cluster, Pushes, Messages, Waiters);
+        Announcer = new PrimaryAnnouncer(this);
         Random = random;
         MaxValueBytes = maxValueBytes;
     }
@@ -44,6 +51,12 @@ internal sealed class Backend
 
     public KeyTracker Tracker { get; }
 
+    public Waiters Waiters { get; }
+
+    public ReceiptSender Receipts { get; }
+
+    public PrimaryAnnouncer Announcer { get; }
+
     /// <summary>Evaluates the reads that need no pages.</summary>
     public CommandEvaluator Evaluator { get; } = new();
 
@@ -56,6 +69,23 @@ internal sealed class Backend
 
     /// <summary>Limits the flushes in progress to the number of databases. A further flush is refused.</summary>
     public SemaphoreSlim FlushSlots { get; } = new(Databases.Count);
+
+    /// <summary>The sessions of the open connections, by their ids.</summary>
+    public ConcurrentDictionary<int, Session> Sessions { get; } = [];
+
+    public SlowLog SlowLog { get; } = new();
+
+    /// <summary>For each database, the key after which the next RANDOMKEY chooses. Races do no harm.</summary>
+    public string?[] RandomKeyPositions { get; } = new string?[Databases.Count];
+
+    /// <summary>The limit for the connections of both protocols.</summary>
+    public int? MaxConnections { get; init; }
+
+    /// <summary>Returns the number of commands that the sessions have finished.</summary>
+    public Func<long>? CountCommands { get; init; }
+
+    /// <summary>The id of the latest session, and so the number of sessions so far.</summary>
+    public int LastSessionId => _lastSessionId;
 
     /// <summary>Returns the id of a new session.</summary>
     public int NextSessionId() => Interlocked.Increment(ref _lastSessionId);

@@ -73,7 +73,8 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
         );
 
     /// <summary>
-    /// Lists a page of keys. The wait, by default <see cref="MaxWait"/>, counts from the timestamp <paramref name="began"/>.
+    /// Lists a page of keys. The wait, by default <see cref="MaxWait"/>, counts from the timestamp
+    /// <paramref name="began"/>.
     /// </summary>
     public ValueTask<ListResult> ListAsync(ListQuery query, long began, TimeSpan? maxWait = null)
     {

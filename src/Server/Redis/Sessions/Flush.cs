@@ -1,5 +1,7 @@
+using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
 using Microsoft.Extensions.Logging;
@@ -33,16 +35,26 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
 
     /// <summary>Executes FLUSHALL. Writes its reply, or returns the failure.</summary>
     public Task<Failure?> FlushAllAsync(byte[][] arguments) =>
-        ExecuteAsync(arguments, prefix: "", includes: static _ => true);
+        ExecuteAsync(arguments, prefix: "", includes: static _ => true, receipts: "");
 
     /// <summary>Executes FLUSHDB. Writes its reply, or returns the failure.</summary>
     public Task<Failure?> FlushDatabaseAsync(byte[][] arguments)
     {
         // Database 0 has no prefix, so its listing has the keys of all databases.
-        return ExecuteAsync(arguments, Databases.PrefixOf(database), key => database > 0 || IsInDatabase0(key));
+        return ExecuteAsync(
+            arguments,
+            Databases.PrefixOf(database),
+            key => database > 0 || IsInDatabase0(key),
+            Receipts.IdPrefixOf(database)
+        );
     }
 
-    private async Task<Failure?> ExecuteAsync(byte[][] arguments, string prefix, Func<string, bool> includes)
+    private async Task<Failure?> ExecuteAsync(
+        byte[][] arguments,
+        string prefix,
+        Func<string, bool> includes,
+        string receipts
+    )
     {
         if (FindRefusal(arguments, deletesDatabase0: prefix == "") is { } refusal)
         {
@@ -56,7 +68,8 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
 
         try
         {
-            Failure? error = await DeleteByPrefixAsync(prefix, includes);
+            Failure? error = await DeleteReceiptsAsync(receipts);
+            error ??= await DeleteByPrefixAsync(prefix, includes);
             if (error is null)
             {
                 reply.Ok();
@@ -106,19 +119,40 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
 
     private static bool IsInDatabase0(string storedKey) => Databases.FromStored(database: 0, storedKey) is not null;
 
+    // The receipts go first. Otherwise one could bring a key back behind the listing. An earlier run with an unknown
+    // outcome could do that too, but RunSender settles it before these runs.
+    private async Task<Failure?> DeleteReceiptsAsync(string idPrefix)
+    {
+        string after = "";
+        do
+        {
+            Command step = Receipts.Flush(idPrefix, client.AllowedKeyPrefix, after);
+            RunOutcome outcome = await runs.SendAsync([step], mayWrite: true);
+            if (outcome.Result is null)
+            {
+                return outcome.Failure;
+            }
+
+            if (outcome.Result.Replies[0] is not { } next)
+            {
+                return Failure.Unknown("the reply was lost");
+            }
+
+            if (Errors.TextOf(next) is { } error)
+            {
+                return error;
+            }
+
+            after = Encoding.UTF8.GetString(next);
+        } while (after.Length > 0 && !IsAbandoned);
+        return null;
+    }
+
     // Deletes each key that begins with the prefix, passes the filter "includes", and is allowed by the client's access
     // token. Returns the error, or null. The keys come from a snapshot. Otherwise the flush would never end if clients
     // add keys faster than the flush deletes them.
     private async Task<Failure?> DeleteByPrefixAsync(string prefix, Func<string, bool> includes)
     {
-        // An earlier run with an unknown outcome could still create a key that the listing misses. An empty run
-        // prevents that: before it sends a run that may write, RunSender makes sure that the earlier run cannot
-        // take effect later.
-        if (runs.HasUnsettledRun && await RunAsync(InternalCommands.Literal([])) is { } unsettledFailure)
-        {
-            return unsettledFailure;
-        }
-
         if (KeyScans.IntersectPrefixes(prefix, client.AllowedKeyPrefix) is not { } allowedPrefix)
         {
             return null; // the client may use no key with this prefix, so there is nothing to delete

@@ -21,6 +21,15 @@ internal interface IClient
     /// <summary>The address and the port of the client.</summary>
     string Address { get; }
 
+    /// <summary>The address and the port that the client has connected to.</summary>
+    string LocalAddress { get; }
+
+    /// <summary>The name of the client's access token; "default" without one.</summary>
+    string UserName { get; }
+
+    /// <summary>The timestamp of the client's last input; 0 before the first.</summary>
+    long ReceivedAt { get; }
+
     /// <summary>The rights of the client's access token; all rights if the server requires no access token.</summary>
     Rights Rights { get; }
 
@@ -58,8 +67,8 @@ internal interface IClient
     bool TryHoldCommands(int totalBytes);
 
     /// <summary>
-    /// Counts the client as a subscriber: a client that subscribes or tracks keys. Returns false if the process has too
-    /// many subscribers.
+    /// Counts the client as a subscriber: a client that subscribes, tracks keys or blocks. Returns false if the process
+    /// has too many subscribers.
     /// </summary>
     bool TryBecomeSubscriber();
 
@@ -78,7 +87,19 @@ internal interface IClient
     /// </summary>
     void TakeArrivedCommands();
 
-    /// <summary>Closes the connection soon. Only this method is thread-safe.</summary>
+    /// <summary>
+    /// Waits for a task while a command blocks. Meanwhile, sends the earlier replies and the pushes, and receives
+    /// commands. Returns false as soon as the client sends no more or the host stops; the connection then ends.
+    /// </summary>
+    Task<bool> WaitWhileBlockedAsync(Task wakeUp);
+
+    /// <summary>
+    /// Returns true when the client's machine has acknowledged all replies that the session has written so far, sent or
+    /// not. Returns false if the connection ends without that. The session does not wait for the result.
+    /// </summary>
+    Task<bool> ConfirmRepliesAsync();
+
+    /// <summary>Closes the connection soon. Other threads may call only this method, and read properties.</summary>
     void Disconnect();
 
     /// <summary>Lets other connections run.</summary>

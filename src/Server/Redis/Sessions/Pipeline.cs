@@ -1,6 +1,7 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Server.Formats;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Pushes;
@@ -47,6 +48,15 @@ internal sealed class Pipeline(Backend backend, IClient client, ClientRuns runs,
 
     /// <summary>True if the reply of the first command is known.</summary>
     public bool IsFirstReplyKnown => _steps.TryPeek(out Step first) && first.Route is KnownRoute;
+
+    /// <summary>True if the first command is a blocking one. No command follows it.</summary>
+    public bool IsBlocking => _steps.TryPeek(out Step first) && first.Route is BlockingRoute;
+
+    /// <summary>Ends when the receipt of the last blocking pop is settled.</summary>
+    public Task ReceiptSettled { get; private set; } = Task.CompletedTask;
+
+    /// <summary>Called if a blocking command ends the connection.</summary>
+    public required Action Close { get; init; }
 
     /// <summary>Called with each command of a run, before its reply is written.</summary>
     public required Action<Command> OnRunCommandAnswered { get; init; }
@@ -97,6 +107,11 @@ internal sealed class Pipeline(Backend backend, IClient client, ClientRuns runs,
                 return default;
             case WorkRoute work:
                 return new ValueTask(ExecuteWorkAsync(first, work));
+            case BlockingRoute when HasFailed:
+                FailCommand(Failure.EarlierFailed);
+                return default;
+            case BlockingRoute blocking:
+                return new ValueTask(ExecuteBlockingAsync(first, blocking));
             case not null when HasFailed:
                 FailCommands(CollectSteps(maxCommands: int.MaxValue).Count, Failure.EarlierFailed);
                 return default;
@@ -132,6 +147,46 @@ internal sealed class Pipeline(Backend backend, IClient client, ClientRuns runs,
         }
 
         await client.YieldAsync();
+    }
+
+    private async Task ExecuteBlockingAsync(Step step, BlockingRoute route)
+    {
+        await route.ExecuteAsync(step.Command, step.Info.MayWrite);
+        if (route.Reply is { } reply)
+        {
+            InvalidateAndTrack(step);
+            FinishEvaluated(reply, isForwarded: true);
+        }
+        else if (route.EndsConnection)
+        {
+            // Client libraries connect again and repeat a command without a reply. An error would reach the program.
+            FinishCommand(reply: [], failure: null, isForwarded: true);
+            Close();
+        }
+        else if (route.Failure is { IsOfCluster: true } failure)
+        {
+            FailCommands(count: 1, failure);
+        }
+        else if (route.Failure is not null)
+        {
+            FailCommand(route.Failure, isForwarded: true);
+        }
+        else
+        {
+            FinishEvaluated(
+                step.Command.Protocol == 2 ? "*-1\r\n"u8.ToArray() : "_\r\n"u8.ToArray(),
+                isForwarded: true
+            );
+        }
+
+        if (route.ReceiptId is { } id)
+        {
+            // After CLIENT REPLY OFF, the client has asked to discard the element.
+            bool hasReply = route.Reply is not null;
+            Task<bool> hasArrived =
+                hasReply && !step.IsSilent ? client.ConfirmRepliesAsync() : Task.FromResult(hasReply);
+            ReceiptSettled = backend.Receipts.SettleAsync(id, hasArrived);
+        }
     }
 
     private async ValueTask ExecuteGetAsync(string key)
@@ -354,7 +409,7 @@ internal sealed class Pipeline(Backend backend, IClient client, ClientRuns runs,
             bytes += step.SizeBytes;
             keyCount += step.Command.KeyCount;
             bool isTooLarge = bytes > MaxBytes || keyCount > MultiGetRequest.MaxKeys || steps.Count == maxCommands;
-            bool hasOtherRoute = step.Route is WorkRoute || (step.Route is PublishRoute) != publishes;
+            bool hasOtherRoute = step.Route is WorkRoute or BlockingRoute || (step.Route is PublishRoute) != publishes;
             if (hasOtherRoute || (isTooLarge && steps.Count > 0))
             {
                 break;

@@ -1,7 +1,9 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Pushes;
+using Diststore.Server.Redis.Sentinel;
 
 namespace Diststore.Server.Redis.Sessions;
 
@@ -39,6 +41,7 @@ internal sealed class Session
     private ReplyMode _replyMode; // chosen by CLIENT REPLY
     private bool _isSilent; // true if the command that is added to the pipeline gets no reply
     private Multi? _multi; // the open transaction; null outside MULTI
+    private CommandInfo? _firstCommand; // apart from AUTH and HELLO
 
     /// <param name="backend">The cluster.</param>
     /// <param name="client">The connection.</param>
@@ -48,12 +51,16 @@ internal sealed class Session
         _backend = backend;
         _client = client;
         _readsCopies = readsCopies;
-        _runs = new ClientRuns(backend.Runs, client);
+        _runs = new ClientRuns(backend.Runs, client)
+        {
+            OnTimed = (command, time) => backend.SlowLog.OnEvaluated(this, command, time),
+        };
         _pipeline = new Pipeline(backend, client, _runs, Replies)
         {
             // Tracks the keys again, because an earlier write of the same run may have just invalidated them.
             OnRunCommandAnswered = TrackReadKeys,
             OnSetupFailed = OnSetupFailed,
+            Close = Close,
         };
         Server = new ServerCommands(backend, client, _knownReply);
     }
@@ -64,6 +71,19 @@ internal sealed class Session
         Off = 1,
         SkipNext = 2,
     }
+
+    public Backend Backend => _backend;
+
+    public IClient Connection => _client;
+
+    /// <summary>Like <see cref="Pushes"/>, but null before its first use. Other sessions read this too.</summary>
+    public PushCommands? ExistingPushes => _pushCommands;
+
+    /// <summary>The number of commands since MULTI; -1 outside of a transaction.</summary>
+    public int QueuedCommands => _multi?.Parts.Count ?? -1;
+
+    /// <summary>The row of the latest command; null if that was unknown.</summary>
+    public CommandInfo? LastCommand { get; private set; }
 
     /// <summary>The commands that describe the server or set the state of the connection.</summary>
     public ServerCommands Server { get; }
@@ -89,6 +109,9 @@ internal sealed class Session
     /// <summary>True if a command waits for <see cref="ExecuteAsync"/>.</summary>
     public bool HasCommands => _requests.Count + _pipeline.Count > 0;
 
+    /// <inheritdoc cref="Pipeline.ReceiptSettled"/>
+    public Task ReceiptSettled => _pipeline.ReceiptSettled;
+
     /// <summary>True if the connection ends after the waiting commands.</summary>
     public bool IsClosing { get; private set; }
 
@@ -106,6 +129,12 @@ internal sealed class Session
     /// <summary>True if the client has subscriptions or tracks keys.</summary>
     public bool IsListening => IsSubscribed || IsTracking;
 
+    /// <summary>
+    /// True if INFO must say that this is a Sentinel. StackExchange.Redis requires that, and begins only those
+    /// connections with SENTINEL.
+    /// </summary>
+    public bool IsSentinel => ReferenceEquals(_firstCommand, SessionCommands.Sentinel);
+
     private bool IsSubscribed => _pushCommands is { IsSubscribed: true };
 
     private bool IsTracking => _pushCommands?.Tracking is not null;
@@ -117,11 +146,12 @@ internal sealed class Session
 
     /// <summary>
     /// Moves pushes of about <paramref name="maxBytes"/> in total from the mailbox to the replies, unless the pipeline
-    /// has a command. Otherwise the invalidation of a key could overtake a reply that has the key's former value.
+    /// has a command that does not block. Otherwise the invalidation of a key could overtake a reply that has the key's
+    /// former value.
     /// </summary>
     public void TakePushes(int maxBytes)
     {
-        if (_pipeline.Count == 0)
+        if (_pipeline.Count == 0 || _pipeline.IsBlocking)
         {
             _pushCommands?.Mailbox.MoveTo(Replies, Replies.Length + maxBytes);
         }
@@ -135,6 +165,18 @@ internal sealed class Session
             _pushCommands.Reset();
             _backend.Pushes.Remove(_pushCommands.Mailbox);
             _pushCommands = null;
+        }
+    }
+
+    /// <summary>
+    /// Disconnects the client, so that it looks for another node. A subscriber stays for the events of Sentinel, unless
+    /// its link ends. Thread-safe.
+    /// </summary>
+    public void OnPrimaryLost()
+    {
+        if (!_readsCopies && !IsSubscribed)
+        {
+            _client.Disconnect();
         }
     }
 
@@ -207,6 +249,8 @@ internal sealed class Session
     // The rows of SessionCommands call the following methods.
 
     public KeyScans NewScan() => new(_backend.Cluster, _client, Server.Database, Replies);
+
+    public SentinelCommands NewSentinel() => new(_backend, _client, Replies);
 
     public Flush NewFlush() => new(_backend, _client, Server.Database, _runs, Replies);
 
@@ -402,6 +446,7 @@ internal sealed class Session
             _replyMode = ReplyMode.On;
         }
 
+        LastCommand = info;
         byte[][] arguments = request.Arguments;
         if (info is null)
         {
@@ -413,6 +458,11 @@ internal sealed class Session
         {
             Refuse(request, info, keys: [], failure);
             return;
+        }
+
+        if (_firstCommand is null && !info.Has(CommandTraits.BeforeAuthentication))
+        {
+            _firstCommand = info;
         }
 
         int database = _multi?.Database ?? Server.Database;
@@ -639,7 +689,11 @@ internal sealed class Session
             bytes += SizeOfKey(key);
         }
 
-        if (_multi is null)
+        if (_multi is null && info.BlocksWith?.Invoke(request.Arguments) is { } spec)
+        {
+            AddBlocking(info, command, spec, bytes + (keys.Length * Waiters.KeyBytes));
+        }
+        else if (_multi is null)
         {
             TrackReadKeys(command);
             Route route = info.Has(CommandTraits.Watches) ? BeginWatch(keys.Length) : RouteOf(info, keys.Length);
@@ -654,6 +708,22 @@ internal sealed class Session
             _multi.Add(info, command, bytes);
             AddReply(QueuedReply);
         }
+    }
+
+    private void AddBlocking(CommandInfo info, Command command, BlockSpec spec, int bytes)
+    {
+        // Unlike other commands, this one can keep its memory for any time.
+        if (!_client.TryHoldCommands(HeldBytes + bytes))
+        {
+            _client.OnCommand(info, command.Keys, Failure.NoMemory);
+            AddReply(RespWriter.ErrorOf(Failure.NoMemory.Text));
+            return;
+        }
+
+        _pipeline.Add(
+            new Step(new BlockingRoute(_backend, _client, _runs, spec, Server), info, command, bytes, _isSilent)
+        );
+        _waitsForPipeline = true;
     }
 
     private Route RouteOf(CommandInfo info, int keyCount)
@@ -787,7 +857,8 @@ internal sealed class Session
         _multi = null;
     }
 
-    private void Close()
+    /// <summary>Drops the waiting requests, and ends the session after the replies.</summary>
+    public void Close()
     {
         _requests.Clear();
         _requests.TrimExcess();

@@ -1,0 +1,218 @@
+using System.Net;
+using System.Net.Security;
+using System.Net.Sockets;
+using System.Security.Cryptography.X509Certificates;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Connections;
+using Diststore.Server.Redis.Blocking;
+using Diststore.Server.Redis.Sessions;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Http;
+using Diststore.Tests.Common.Redis;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace Diststore.Server.Tests.Redis;
+
+/// <summary>An element that a blocking pop has taken reaches its client, or goes back.</summary>
+public sealed class ReceiptTests
+{
+    private const int Dropped = 69; // event id of the log
+
+    [Fact]
+    public async Task The_elements_of_a_dead_process_go_back_to_their_ends_also_after_a_delete_and_in_a_full_store()
+    {
+        var time = new TestTime { Runs = true };
+        await using TestServer server = await TestServer.StartAsync(
+            settings: static usual => usual with { DataMaxBytes = 100_000 },
+            nodeTime: time
+        );
+        using Wire client = await server.ConnectAsync();
+        await client.SendAsync("RPUSH l a b c d e", "RPUSH deleted a b", "ZADD z 1 a 2 b 3 c", "RPUSH text a");
+        await client.AskAsync($"SET cache {new string('x', 91_000)}");
+        string[] pops = ["BLMPOP 0 1 l LEFT COUNT 2", "BRPOP l 0", "BLPOP deleted 0", "BZPOPMAX z 0", "BLPOP text 0"];
+        for (int i = 0; i < pops.Length; i++)
+        {
+            await server.RunElsewhereAsync(pops[i], attemptId: $"0/{i}");
+        }
+
+        Assert.Equal(
+            ["[c d]", ":1", "+OK"],
+            await client.SendAsync("LRANGE l 0 -1", "DEL deleted", "RENAME cache text")
+        );
+        time.JumpWall(Receipts.Lifetime);
+
+        await Eventually.TrueAsync(async () => await server.ReceiptsAsync() is []);
+        Assert.Equal(
+            ["[a b c d e]", "[a]", "[a 1 b 2 c 3]", "+string"],
+            await client.SendAsync("LRANGE l 0 -1", "LRANGE deleted 0 -1", "ZRANGE z 0 -1 WITHSCORES", "TYPE text")
+        );
+    }
+
+    [Fact]
+    public async Task A_member_that_was_added_again_keeps_its_new_score_and_the_log_says_so()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await client.AskAsync("ZADD z 1 a 2 b");
+        await server.RunElsewhereAsync("BZMPOP 0 1 z MIN COUNT 2", attemptId: "0/a");
+        await client.AskAsync("ZADD z 7 a");
+
+        await server.Backend.Receipts.SettleAsync("0/a", hasArrived: Task.FromResult(false));
+
+        Assert.Equal("[b 2 a 7]", await client.AskAsync("ZRANGE z 0 -1 WITHSCORES"));
+        Assert.Contains("z has the member again", Assert.Single(server.Log.AllOf(Dropped)), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(1500, 1, 1000)]
+    [InlineData(4, 900_000, 2)]
+    public async Task A_pop_takes_only_what_one_step_can_put_back(int count, int bytes, int expected)
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await client.SendAsync(Enumerable.Range(0, count).Select(i => $"ZADD z {i} {i}{new string('x', bytes)}"));
+
+        await server.RunElsewhereAsync("BZMPOP 0 1 z MIN COUNT 1000000", attemptId: "0/a");
+        Assert.Equal($":{count - expected}", await client.AskAsync("ZCARD z"));
+
+        await server.Backend.Receipts.SettleAsync("0/a", hasArrived: Task.FromResult(false));
+        Assert.Equal($":{count}", await client.AskAsync("ZCARD z"));
+    }
+
+    [Fact]
+    public async Task A_flush_deletes_the_receipts_of_its_database_in_steps()
+    {
+        await using TestServer server = await TestServer.StartAsync(allowsFlush: true);
+        using Wire client = await server.ConnectAsync();
+        foreach (string id in (string[])["0/a", "10/a", "1/a", "1/b", "1/c", "1/d", "1/e", "1/f"])
+        {
+            await client.AskAsync($"RPUSH l {new string('x', 900_000)}");
+            await server.RunElsewhereAsync("BLPOP l 0", id);
+        }
+
+        Assert.Equal(["+OK", "+OK"], await client.SendAsync("SELECT 1", "FLUSHDB"));
+        Assert.Equal(["0/a", "10/a"], await server.ReceiptsAsync());
+        Assert.Equal("+OK", await client.AskAsync("FLUSHALL"));
+        Assert.Empty(await server.ReceiptsAsync());
+    }
+
+    [Theory]
+    [InlineData(false, true)]
+    [InlineData(true, true)]
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    public async Task Only_a_reply_that_the_clients_machine_has_acknowledged_counts(bool hasTls, bool readsReply)
+    {
+        using TrialAuthority authority = CertificateFolder.NewAuthority();
+        using var folder = new CertificateFolder(authority);
+        using X509Certificate2 expected = X509Certificate2.CreateFromPem(File.ReadAllText(folder.Certificate.Path));
+        await using TestServer server = await TestServer.StartAsync(certificates: folder.Open(checksPeers: false));
+
+        // The server's socket takes the whole reply, but the client's has no room for it.
+        const int Bytes = 30_000;
+        using var socket = new TcpClient { ReceiveBufferSize = 4096 };
+        await socket.ConnectAsync(IPAddress.Loopback, server.Port);
+        using var worker = new Wire(socket);
+        if (hasTls)
+        {
+            await worker.BeginTlsAsync(
+                new SslClientAuthenticationOptions
+                {
+                    TargetHost = "localhost",
+                    RemoteCertificateValidationCallback = (_, certificate, _, _) => expected.Equals(certificate),
+                }
+            );
+        }
+
+        await worker.AskAsync($"RPUSH k {new string('x', Bytes)}");
+        ConnectionStats stats = server.Services.GetRequiredService<ConnectionLimit>().OpenConnections[0].Stats;
+        await worker.WriteAsync(Wire.Encode("BLPOP k 0"));
+        await Eventually.TrueAsync(() => stats.SentBytes > Bytes);
+        if (readsReply)
+        {
+            await worker.ReadAsync();
+        }
+
+        worker.Dispose();
+
+        await Eventually.TrueAsync(async () => await server.ReceiptsAsync() is []);
+        string[] keys = readsReply || !OperatingSystem.IsLinux() ? [] : ["k"];
+        Assert.Equal(keys, await server.KeysAsync());
+    }
+
+    [Fact]
+    public async Task Many_receipts_are_deleted_by_few_runs_also_without_replies()
+    {
+        const int Count = 200;
+        int deletions = 0;
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
+        {
+            OnWrite = async run =>
+            {
+                deletions += run.Commands![0].Keys is [] ? 1 : 0;
+                return await node.WriteAsync(run);
+            },
+        });
+        using Wire client = await server.ConnectAsync();
+        string pops = string.Concat(Enumerable.Repeat("RPUSH k a\r\nBLPOP k 0\r\n", Count));
+        await client.WriteAsync($"CLIENT REPLY OFF\r\n{pops}CLIENT REPLY ON\r\n");
+        Assert.Equal("+OK", await client.ReadAsync());
+        Assert.Equal(Count, (await server.ReceiptsAsync()).Length);
+
+        await Eventually.TrueAsync(async () =>
+        {
+            time.FireAll(TimeSpan.FromMilliseconds(25));
+            return await server.ReceiptsAsync() is [];
+        });
+
+        Assert.Equal(1, deletions);
+        Assert.Empty(await server.KeysAsync());
+    }
+
+    [Theory]
+    [InlineData("BLPOP k 0", true, "[k a]", "[b]")]
+    [InlineData("BLPOP k 0", false, "[k a]", "[b]")]
+    [InlineData("BLPOP k 0.001", true, null, "[a b]")]
+    [InlineData("BLMOVE k l LEFT LEFT 0", true, "-UNKNOWN", "[b]")]
+    public async Task An_unknown_outcome_loses_nothing_and_is_never_nil(
+        string pop,
+        bool hasRun,
+        string? reply,
+        string left
+    )
+    {
+        var time = new TestTime { Runs = true };
+        Transaction? lost = null;
+        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
+        {
+            OnWrite = async run =>
+            {
+                if (lost is not null || !BlockingTests.IsAttempt(run))
+                {
+                    return await node.WriteAsync(run);
+                }
+
+                lost = run;
+                if (hasRun)
+                {
+                    await node.WriteAsync(run);
+                }
+
+                time.Advance(ClusterCalls.MaxWait);
+                return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
+            },
+        });
+        using Wire worker = await server.ConnectAsync();
+        await worker.AskAsync("RPUSH k a b");
+
+        await worker.WriteAsync(Wire.Encode(pop));
+
+        Assert.Equal(reply, (await worker.ReadAsync())?.Split(" the ")[0]);
+        await server.Node.WriteAsync(lost!); // arrives late
+        await Eventually.TrueAsync(async () => await server.ReceiptsAsync() is []);
+        using Wire client = await server.ConnectAsync();
+        Assert.Equal(left, await client.AskAsync("LRANGE k 0 -1"));
+    }
+}
