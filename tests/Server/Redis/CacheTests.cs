@@ -41,7 +41,8 @@ public sealed class CacheTests
     {
         await using TestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
-        await SendAllAsync(client, ["SELECT 1", .. Sets("k", count: 8, valueBytes: 100_000), "APPEND k0 x"]);
+        await SendAllAsync(client, ["SELECT 1", .. Sets("k", count: 8, valueBytes: 100_000)]);
+        await SendAllAsync(client, ["APPEND k0 x"]); // in a run of its own: one run writes each key only once
         Assert.Equal(0, (await SettledTotalsAsync(server, client)).EvictedKeys);
 
         await SendAllAsync(client, Sets("new", count: 2, valueBytes: 100_000));
