@@ -30,7 +30,7 @@ internal static class CommandLine
         ("restore", static (shared, terminal) => new RestoreCommand(shared, terminal)),
         ("forget", static (shared, terminal) => new ForgetCommand(shared, terminal)),
         ("voters", static (shared, terminal) => new VotersCommand(shared, terminal)),
-        ("completion", static (_, terminal) => new CompletionCommand(terminal)),
+        ("completion", static (shared, terminal) => new CompletionCommand(shared, terminal)),
     ];
 
     /// <summary>Runs a command line and returns the <see cref="ExitCode"/>.</summary>

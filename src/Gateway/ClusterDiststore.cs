@@ -733,7 +733,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             {
                 Eject(node, exception);
             }
-            catch (Exception exception)
+            catch (Exception exception) when (exception is not OperatorRefusedException)
             {
                 Eject(node, exception);
                 return createFailure(WriteOutcome.Unknown, node.Name, NoReplyToWriteReason);
@@ -743,34 +743,13 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         return createFailure(WriteOutcome.Unavailable, node: "", NoNodeReachedReason);
     }
 
-    // Tries another node only after a NodeNotFoundException, which means that nothing was sent. Throws
-    // OperatorRefusedException if a node refuses the operator's access token.
-    private async ValueTask<RoleResult> SendOperatorCallAsync(Func<INodeGrain, Task<RoleResult>> call)
+    // Throws OperatorRefusedException if a node refuses the operator's access token.
+    private ValueTask<RoleResult> SendOperatorCallAsync(Func<INodeGrain, Task<RoleResult>> call)
     {
-        // One attempt for each known node, and one more, because _nodes.All can change meanwhile.
-        for (int attempt = 0; attempt <= _nodes.All.Count; attempt++)
-        {
-            if (_nodes.Next() is not { } node)
-            {
-                break;
-            }
+        return WriteToAnyNodeAsync(call, CreateFailure);
 
-            try
-            {
-                return await CallAsync(node, call, NodePool.CallTimeout);
-            }
-            catch (NodeNotFoundException exception)
-            {
-                Eject(node, exception);
-            }
-            catch (Exception exception) when (exception is not OperatorRefusedException)
-            {
-                Eject(node, exception);
-                return new RoleResult(RoleOutcome.Unavailable, Node: "", NoReplyToOperatorReason);
-            }
-        }
-
-        return new RoleResult(RoleOutcome.Unavailable, Node: "", NoNodeReachedReason);
+        static RoleResult CreateFailure(WriteOutcome outcome, string node, string detail) =>
+            new(RoleOutcome.Unavailable, Node: "", outcome == WriteOutcome.Unknown ? NoReplyToOperatorReason : detail);
     }
 
     private async ValueTask<CallResult<TResult>> CallNamedNodeAsync<TResult>(

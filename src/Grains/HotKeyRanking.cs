@@ -11,26 +11,11 @@ internal static class HotKeyRanking
     /// </summary>
     public static KeyStats[] Merge(IEnumerable<ProcessStats> processes)
     {
-        IEnumerable<KeyStats> ranking = processes
+        IEnumerable<KeyStats> keys = processes
             .SelectMany(static process => process.Keys)
             .GroupBy(static key => key.Key, static key => key.Reads, StringComparer.Ordinal)
-            .Select(static reads => new KeyStats(reads.Key, reads.Sum()))
-            .OrderByDescending(static key => key.Reads)
-            .Take(ProcessStats.MaxKeys);
-        var top = new List<KeyStats>();
-        int characters = 0;
-        foreach (KeyStats key in ranking)
-        {
-            characters += key.Key.Length;
-            if (characters > ProcessStats.MaxKeyCharacters)
-            {
-                break;
-            }
-
-            top.Add(key);
-        }
-
-        return [.. top];
+            .Select(static reads => new KeyStats(reads.Key, reads.Sum()));
+        return ProcessStats.MostRead(keys);
     }
 
     /// <summary>

@@ -80,11 +80,7 @@ public sealed class MemberSet
     /// Returns a grain key that names a silo by its address, and not by the name of its node. The grain key begins with
     /// <c>@</c>, so it cannot be mistaken for a node's name.
     /// </summary>
-    public static string KeyOf(SiloAddress silo)
-    {
-        ArgumentNullException.ThrowIfNull(silo);
-        return SiloAddressPrefix + silo.ToParsableString();
-    }
+    public static string KeyOf(SiloAddress silo) => SiloAddressPrefix + silo.ToParsableString();
 
     /// <summary>
     /// Returns the silo of a live node, or <see langword="null"/>. <paramref name="name"/> is a node's name, or a grain

@@ -157,7 +157,7 @@ internal sealed class DamagedStore : IDisposable
         }
 
         byte[]? value = RowFormat.ReadValue(head.Version, valueRow);
-        return value is null ? null : new Entry(head.Key, value, head.ContentType, head.Version, head.ExpiresAt);
+        return value is null ? null : EntryRows.ToEntry(head, value);
     }
 
     private StoreState ReadState(bool isWalCut)

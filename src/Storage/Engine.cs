@@ -34,10 +34,8 @@ internal sealed class Engine : IDisposable
 
     private readonly RocksDb _db;
     private readonly RowCache _rowCache;
-    private readonly EngineReadOptions _readOptions = new EngineReadOptions().SetVerifyChecksums(true);
-    private readonly EngineReadOptions _memoryOnlyOptions = new EngineReadOptions()
-        .SetVerifyChecksums(true)
-        .SetMemoryOnly();
+    private readonly EngineReadOptions _readOptions = new();
+    private readonly EngineReadOptions _memoryOnlyOptions = new EngineReadOptions().SetMemoryOnly();
     private readonly WriteOptions _write = new(); // no fsync: FsyncWal covers many batches at once
     private readonly TaskCompletionSource _allUsersLeft = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Action<StoreFailedException, bool> _onFailed;
@@ -158,16 +156,13 @@ internal sealed class Engine : IDisposable
     /// <summary>
     /// Iterates in key order over the rows of a snapshot, or over the current rows if the snapshot is null.
     /// </summary>
-    public RowIterator Scan(ColumnFamily family, Snapshot? snapshot, bool fillCache)
-    {
-        EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetFillCache(fillCache);
-        if (snapshot is not null)
-        {
-            options.SetSnapshot(snapshot);
-        }
+    public RowIterator Scan(ColumnFamily family, Snapshot? snapshot = null) =>
+        new(this, _db.Scan(family, new EngineReadOptions(snapshot, fillCache: false)));
 
-        return new RowIterator(this, _db.Scan(family, options));
-    }
+    /// <summary>Reads the summary of the store's state from a snapshot.</summary>
+    public StoreState StateOf(Snapshot snapshot) =>
+        Get(ColumnFamily.Meta, MetaRows.Summary, MetaRows.ReadSummary, new EngineReadOptions(snapshot))
+        ?? StoreState.Empty;
 
     public Snapshot Snapshot() => _db.Snapshot();
 

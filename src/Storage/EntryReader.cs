@@ -89,7 +89,6 @@ internal sealed class EntryReader : IDisposable
     /// </summary>
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes)
     {
-        ArgumentNullException.ThrowIfNull(keys);
         var entries = new Entry?[keys.Count];
         long bytes = 0;
         for (int i = 0; i < entries.Length; i++)
@@ -170,14 +169,12 @@ internal sealed class EntryReader : IDisposable
     /// <summary>Like <see cref="ReadManyAsync"/>, but all entries are from one state of the store.</summary>
     public async ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes)
     {
-        ArgumentNullException.ThrowIfNull(keys);
-
         // Keeps the engine open while the snapshot exists.
         _engine.Enter();
         try
         {
             using Snapshot snapshot = _engine.Snapshot();
-            EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot);
+            var options = new EngineReadOptions(snapshot);
             var rows = new EntryOrHead[keys.Count];
             void ReadRow(int i)
             {
@@ -237,7 +234,6 @@ internal sealed class EntryReader : IDisposable
         int parts
     )
     {
-        ArgumentNullException.ThrowIfNull(keys);
         var heads = new EntryHead?[keys.Count];
         int[] leftForThreads = _engine.Use(() => ReadHeadsFromMemory(keys, heads));
         await ReadInParallelAsync(threads, parts, leftForThreads, i => heads[i] = ReadHeadFromDisk(keys[i]));
@@ -297,7 +293,6 @@ internal sealed class EntryReader : IDisposable
     /// <summary>Reads an entry or a local-only entry from the engine, without looking in the cache.</summary>
     public ValueTask<Entry?> ReadFromEngineAsync(ColumnFamily family, string key)
     {
-        ArgumentNullException.ThrowIfNull(key);
         try
         {
             _engine.Enter();

@@ -23,7 +23,7 @@ internal sealed class EntryRows(Engine engine)
         // A write replaced the entry after the entry's row was read and before the value's row was read. So read both
         // rows again, from one snapshot.
         using Snapshot snapshot = engine.Snapshot();
-        return Read(key, encodedKey, new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot));
+        return Read(key, encodedKey, new EngineReadOptions(snapshot));
     }
 
     /// <summary>Returns the entry of a key in the snapshot of <paramref name="options"/>, or null.</summary>
@@ -137,7 +137,8 @@ internal sealed class EntryRows(Engine engine)
         return value is null ? null : ToEntry(head, value);
     }
 
-    private static Entry ToEntry(EntryHead head, byte[] value) =>
+    /// <summary>Joins the two rows of an entry with a long value.</summary>
+    public static Entry ToEntry(EntryHead head, byte[] value) =>
         new(head.Key, value, head.ContentType, head.Version, head.ExpiresAt);
 
     private StoreFailedException MissingValue(string key) =>

@@ -52,11 +52,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     public bool IsMarked => _folders.IsMarked;
 
     /// <summary>Returns the folder of a quarantined store.</summary>
-    public string PathOf(QuarantinedStore store)
-    {
-        ArgumentNullException.ThrowIfNull(store);
-        return _folders.PathOf(store.Name);
-    }
+    public string PathOf(QuarantinedStore store) => _folders.PathOf(store.Name);
 
     /// <inheritdoc cref="IQuarantine.MarkForQuarantine"/>
     /// <param name="reason">The reason, for programs.</param>
@@ -65,7 +61,6 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     /// <param name="state">The state of the store in the data directory.</param>
     public void MarkForQuarantine(QuarantineReason reason, string text, Guid storeId, StoreState state)
     {
-        ArgumentNullException.ThrowIfNull(state);
         DateTimeOffset now = options.TimeProvider.GetUtcNow();
         QuarantinedStore store = QuarantinedStore.Of(reason, text, now, storeId, state);
         _folders.Mark(now, Serialize(store, hasLocalEntriesToCopy: true));
@@ -96,7 +91,6 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     /// <inheritdoc cref="IQuarantine.UpdateDescription"/>
     public void UpdateDescription(QuarantinedStore store)
     {
-        ArgumentNullException.ThrowIfNull(store);
         bool hasLocalEntriesToCopy = ReadDescription(store.Name).HasLocalEntries;
         _folders.WriteDescription(store.Name, Serialize(store, hasLocalEntriesToCopy));
         _cachedStores = []; // makes All read the descriptions again
@@ -105,7 +99,6 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     /// <inheritdoc cref="IQuarantine.Delete"/>
     public void Delete(QuarantinedStore store)
     {
-        ArgumentNullException.ThrowIfNull(store);
         _readers.Close();
         _folders.Delete(store.Name);
     }
@@ -149,8 +142,6 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         CancellationToken cancellationToken
     )
     {
-        ArgumentNullException.ThrowIfNull(damaged);
-        ArgumentNullException.ThrowIfNull(source);
         _folders.EnsureRoom();
         bool replacesStore = false;
         RepairAttempt attempt;
@@ -194,7 +185,6 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     /// <exception cref="StoreFailedException"><paramref name="to"/> accepts no writes.</exception>
     public int CopyLocalEntries(RocksStore to)
     {
-        ArgumentNullException.ThrowIfNull(to);
         int copied = 0;
         foreach (QuarantinedStore store in All)
         {

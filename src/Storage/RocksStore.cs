@@ -102,7 +102,6 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// <exception cref="StoreOpenException">The folder was not opened, and nothing in it was changed.</exception>
     public static RocksStore Open(RocksStoreOptions options)
     {
-        ArgumentNullException.ThrowIfNull(options);
         options.Check();
         DataDirectory directory = DataDirectory.Acquire(options.Path);
         RocksDb? db = null;
@@ -199,7 +198,6 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// <exception cref="StoreOpenException">There is no store, or it cannot be opened.</exception>
     public static NewClusterStore StartNewCluster(RocksStoreOptions options)
     {
-        ArgumentNullException.ThrowIfNull(options);
         options.Check();
         return OwnerImpersonation.Run(options.Path, () =>
         {
@@ -226,11 +224,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// <summary>Verifies a backup by reading it to its end.</summary>
     /// <param name="file">The backup, positioned at its start. It need not be seekable.</param>
     /// <exception cref="InvalidDataException">The file is not a backup, or is incomplete.</exception>
-    public static BackupInfo Verify(Stream file)
-    {
-        ArgumentNullException.ThrowIfNull(file);
-        return BackupFile.Check(file);
-    }
+    public static BackupInfo Verify(Stream file) => BackupFile.Check(file);
 
     /// <summary>
     /// Replaces the store in a folder with a new one from a backup. The new store has its own id and history and no
@@ -243,8 +237,6 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// <exception cref="StoreOpenException">The backup or the folder cannot be used. The old store stays.</exception>
     public static BackupInfo Restore(Stream file, RocksStoreOptions options)
     {
-        ArgumentNullException.ThrowIfNull(file);
-        ArgumentNullException.ThrowIfNull(options);
         options.Check();
         return OwnerImpersonation.Run(options.Path, () =>
         {
@@ -375,7 +367,6 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// <inheritdoc/>
     public ValueTask<KeyPage> ScanAsync(KeyScan scan)
     {
-        ArgumentNullException.ThrowIfNull(scan);
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(scan.MaxKeys);
         return RunScanAsync(_replicationScans, () => _scanner.Scan(scan));
     }
@@ -383,7 +374,6 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// <inheritdoc/>
     public ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan)
     {
-        ArgumentNullException.ThrowIfNull(scan);
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(scan.MaxKeys);
         return RunScanAsync(_listingScans, () => _scanner.ScanHeads(scan));
     }

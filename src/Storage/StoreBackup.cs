@@ -13,18 +13,14 @@ internal sealed class StoreBackup(Engine engine, EntryRows entryRows, ReadThread
 
     public async Task<BackupInfo> WriteAsync(Stream destination, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(destination);
         engine.Enter();
         try
         {
             using Snapshot snapshot = engine.Snapshot();
-            using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot, fillCache: false);
+            using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot);
             using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
             var chunk = new RowWriter();
-            EngineReadOptions options = new EngineReadOptions()
-                .SetVerifyChecksums(true)
-                .SetFillCache(false)
-                .SetSnapshot(snapshot);
+            var options = new EngineReadOptions(snapshot, fillCache: false);
             StoreState state = await threads.RunAsync(() => WriteHeadAndSeekFirstRow(snapshot, rows, chunk));
             long writtenBytes = 0;
             bool hasMore;
@@ -141,7 +137,7 @@ internal sealed class StoreBackup(Engine engine, EntryRows entryRows, ReadThread
 
     private StoreState WriteHeadAndSeekFirstRow(Snapshot snapshot, RowIterator rows, RowWriter chunk)
     {
-        EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot);
+        var options = new EngineReadOptions(snapshot);
         byte[]? summary = engine.Get(ColumnFamily.Meta, MetaRows.Summary, options);
         StoreState state = summary is null ? StoreState.Empty : MetaRows.ReadSummary(summary);
         if (summary is null || !state.IsFullySynced)

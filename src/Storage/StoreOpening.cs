@@ -134,12 +134,11 @@ internal static class StoreOpening
 
     private static OpenedStore Load(RocksDb db)
     {
-        EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true);
         Guid id = MetaRows.ReadIdentity(db.Get(ColumnFamily.Meta, MetaRows.Identity)).StoreId;
         StoreState state = MetaRows.Read(name => db.Get(ColumnFamily.Meta, name));
         ImmutableList<Batch>.Builder pending = ImmutableList.CreateBuilder<Batch>();
-        using Iterator rows = db.Scan(ColumnFamily.Pending, options);
-        for (rows.SeekToFirst(); rows.IsValid; rows.Next())
+        using Iterator rows = db.Scan(ColumnFamily.Pending, new EngineReadOptions());
+        for (rows.Seek([]); rows.IsValid; rows.Next())
         {
             pending.Add(RowFormat.ReadBatch(rows.Row));
         }

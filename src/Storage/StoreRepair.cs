@@ -31,9 +31,6 @@ internal static class StoreRepair
         CancellationToken cancellationToken = default
     )
     {
-        ArgumentNullException.ThrowIfNull(options);
-        ArgumentNullException.ThrowIfNull(source);
-        ArgumentNullException.ThrowIfNull(onMissing);
         options.Check();
         try
         {

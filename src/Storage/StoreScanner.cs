@@ -35,7 +35,7 @@ internal sealed class StoreScanner(
         byte[]? lastAllowedKey = through is null ? null : RowFormat.EncodeKey(through);
         long pageBytes = 0;
         long readBytes = 0;
-        using RowIterator rows = engine.Scan(ColumnFamily.Local, snapshot: null, fillCache: false);
+        using RowIterator rows = engine.Scan(ColumnFamily.Local);
         for (SeekPast(rows, after); rows.IsValid; rows.Next())
         {
             if (lastAllowedKey is not null && rows.Key.SequenceCompareTo(lastAllowedKey) > 0)
@@ -63,11 +63,9 @@ internal sealed class StoreScanner(
         long pageBytes = 0;
         bool hasMore = false;
         using Snapshot snapshot = engine.Snapshot();
-        StoreState state = StateOf(snapshot);
+        StoreState state = engine.StateOf(snapshot); // consistent with the page
         EngineReadOptions options = ScanOptions(snapshot);
-
-        // Do not fill RocksDB's block cache: a scan would evict the blocks that reads of single keys need.
-        using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot, fillCache: false);
+        using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot);
         for (SeekPast(rows, scan.After, prefix); rows.IsValid; rows.Next())
         {
             ReadOnlySpan<byte> key = rows.Key;
@@ -118,8 +116,8 @@ internal sealed class StoreScanner(
         long pageBytes = 0;
         long readBytes = 0;
         int scannedRows = 0;
-        StoreState state = StateOf(snapshot);
-        using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot, fillCache: false);
+        StoreState state = engine.StateOf(snapshot);
+        using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot);
         for (SeekPast(rows, scan.After, firstKey); rows.IsValid; rows.Next())
         {
             if (!rows.Key.StartsWith(prefix))
@@ -154,13 +152,13 @@ internal sealed class StoreScanner(
         long pageBytes = 0;
         bool hasMore = false;
         using Snapshot snapshot = engine.Snapshot();
-        StoreState state = StateOf(snapshot);
+        StoreState state = engine.StateOf(snapshot);
         EngineReadOptions options = ScanOptions(snapshot);
         EpochHistory epochs = EpochsOf(options);
 
         // Rows above the applied position are left out, because they belong to a learner's unfinished sync.
         long appliedSequence = state.Applied.Sequence;
-        using RowIterator rows = engine.Scan(ColumnFamily.Changes, snapshot, fillCache: false);
+        using RowIterator rows = engine.Scan(ColumnFamily.Changes, snapshot);
         for (SeekFirstChangeAfter(rows, since); since < appliedSequence && rows.IsValid; rows.Next())
         {
             var indexKey = new RowReader(rows.Key);
@@ -211,10 +209,10 @@ internal sealed class StoreScanner(
         long pageBytes = 0;
         bool hasMore = false;
         using Snapshot snapshot = engine.Snapshot();
-        StoreState state = StateOf(snapshot);
+        StoreState state = engine.StateOf(snapshot);
         EpochHistory epochs = EpochsOf(ScanOptions(snapshot));
         long appliedSequence = state.Applied.Sequence;
-        using RowIterator rows = engine.Scan(ColumnFamily.Changes, snapshot, fillCache: false);
+        using RowIterator rows = engine.Scan(ColumnFamily.Changes, snapshot);
         for (SeekFirstChangeAfter(rows, since); since < appliedSequence && rows.IsValid; rows.Next())
         {
             var indexKey = new RowReader(rows.Key);
@@ -254,7 +252,7 @@ internal sealed class StoreScanner(
             long startTicks = expiryWatermark.BeginScan();
             using Snapshot snapshot = engine.Snapshot();
             EngineReadOptions options = ScanOptions(snapshot);
-            using RowIterator rows = engine.Scan(ColumnFamily.Expiries, snapshot, fillCache: false);
+            using RowIterator rows = engine.Scan(ColumnFamily.Expiries, snapshot);
             for (SeekNumber(rows, Math.Max(startTicks, 0)); heads.Count < limit && rows.IsValid; rows.Next())
             {
                 var indexKey = new RowReader(rows.Key);
@@ -300,7 +298,7 @@ internal sealed class StoreScanner(
     {
         var found = new List<AgedTombstone>();
         int scannedRows = 0;
-        using RowIterator rows = engine.Scan(ColumnFamily.Tombstones, snapshot: null, fillCache: false);
+        using RowIterator rows = engine.Scan(ColumnFamily.Tombstones);
         for (rows.Seek(from ?? []); rows.IsValid; rows.Next())
         {
             if (found.Count >= MaxFoundRowsPerStep || scannedRows >= MaxScannedRowsPerStep)
@@ -333,7 +331,7 @@ internal sealed class StoreScanner(
         var found = new List<ExpiredIdempotencyRow>();
         int scannedRows = 0;
         long lastScannedSequence = purge.After;
-        using RowIterator rows = engine.Scan(ColumnFamily.Changes, snapshot: null, fillCache: false);
+        using RowIterator rows = engine.Scan(ColumnFamily.Changes);
         for (SeekNumber(rows, purge.After + 1); rows.IsValid; rows.Next())
         {
             var indexKey = new RowReader(rows.Key);
@@ -385,8 +383,7 @@ internal sealed class StoreScanner(
         }
     }
 
-    private static EngineReadOptions ScanOptions(Snapshot snapshot) =>
-        new EngineReadOptions().SetVerifyChecksums(true).SetFillCache(false).SetSnapshot(snapshot);
+    private static EngineReadOptions ScanOptions(Snapshot snapshot) => new(snapshot, fillCache: false);
 
     private static void SeekFirstChangeAfter(RowIterator rows, long since) =>
         SeekNumber(rows, since < 0 ? 0 : since + 1);
@@ -396,12 +393,4 @@ internal sealed class StoreScanner(
 
     private EpochHistory EpochsOf(EngineReadOptions options) =>
         engine.Get(ColumnFamily.Meta, MetaRows.Epochs, MetaRows.ReadEpochs, options) ?? EpochHistory.Empty;
-
-    // Reads the state from the snapshot, so that the state is consistent with the page.
-    private StoreState StateOf(Snapshot snapshot)
-    {
-        EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot);
-        return engine.Get(ColumnFamily.Meta, MetaRows.Summary, static row => MetaRows.ReadSummary(row), options)
-            ?? StoreState.Empty;
-    }
 }

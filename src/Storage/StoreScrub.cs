@@ -34,9 +34,7 @@ internal sealed class StoreScrub : IDisposable
     {
         _engine = engine;
         _snapshot = engine.Snapshot();
-        EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(_snapshot);
-        _state = engine.Get(ColumnFamily.Meta, MetaRows.Summary, static row => MetaRows.ReadSummary(row), options)
-            ?? StoreState.Empty;
+        _state = engine.StateOf(_snapshot);
     }
 
     /// <summary>Reads the next rows. Returns <see langword="null"/> while more are left.</summary>
@@ -48,9 +46,9 @@ internal sealed class StoreScrub : IDisposable
         while (_familyIndex < Families.Length)
         {
             ColumnFamily family = Families[_familyIndex];
-            using RowIterator rows = _engine.Scan(family, _snapshot, fillCache: false);
+            using RowIterator rows = _engine.Scan(family, _snapshot);
             using RowIterator? values =
-                family == ColumnFamily.Entries ? _engine.Scan(ColumnFamily.Values, _snapshot, fillCache: false) : null;
+                family == ColumnFamily.Entries ? _engine.Scan(ColumnFamily.Values, _snapshot) : null;
             bool holdsEntries = family is ColumnFamily.Entries or ColumnFamily.Local;
             bool hasSeekedValues = false;
             for (rows.Seek(_nextKey); rows.IsValid; rows.Next())

@@ -17,47 +17,27 @@ namespace Diststore.Storage;
 /// value, so an operation without a result always returns true. A "sync" here is always a learner's transfer of the
 /// primary's data. Writer thread only.
 /// </summary>
-internal sealed class StoreWriter
+internal sealed class StoreWriter(
+    Engine engine,
+    EntryCache cache,
+    DataDirectory directory,
+    StorageInstruments instruments,
+    RocksStoreOptions options,
+    ExpiryScanWatermark expiryWatermark,
+    OpenedStore opened
+)
 {
     // Limits of one call of RemoveKeysNotInPage, so that other operations wait only a few milliseconds.
     private const int MaxRemovedEntries = 1024;
     private const int MaxScannedRows = 16 * 1024;
 
-    private readonly Engine _engine;
-    private readonly EntryCache _cache;
-    private readonly DataDirectory _directory;
-    private readonly StorageInstruments _instruments;
-    private readonly TimeProvider _time;
-    private readonly string _clusterId;
-    private readonly Guid _storeId;
-    private readonly ExpiryScanWatermark _expiryWatermark;
+    private readonly Guid _storeId = opened.Id;
     private readonly RowWriter _rowBuffer = new();
     private readonly Dictionary<string, RowHeader?> _reusedHeaders = RowBatch.NewHeaderDictionary();
-    private volatile StoreState _state;
+    private volatile StoreState _state = opened.State;
     private long _manifestLengthAtFullMetaWrite = -1; // see WriteMeta
     private RangeCleanup? _cleanup; // set while one page of a full sync takes several calls of WritePage
     private long _startedSyncs;
-
-    public StoreWriter(
-        Engine engine,
-        EntryCache cache,
-        DataDirectory directory,
-        StorageInstruments instruments,
-        RocksStoreOptions options,
-        ExpiryScanWatermark expiryWatermark,
-        OpenedStore opened
-    )
-    {
-        _engine = engine;
-        _cache = cache;
-        _directory = directory;
-        _instruments = instruments;
-        _time = options.TimeProvider;
-        _clusterId = options.ClusterId;
-        _expiryWatermark = expiryWatermark;
-        _storeId = opened.Id;
-        _state = opened.State;
-    }
 
     /// <summary>The last written state, fsynced or not. Thread-safe.</summary>
     public StoreState State => _state;
@@ -168,17 +148,17 @@ internal sealed class StoreWriter
     private long? LocalBytesOf(string key)
     {
         byte[] encodedKey = RowFormat.EncodeKey(key);
-        return _engine.Get<long?>(ColumnFamily.Local, encodedKey, row =>
+        return engine.Get<long?>(ColumnFamily.Local, encodedKey, row =>
             RowFormat.ReadRowHeader(encodedKey.Length, row).LiveBytes
         );
     }
 
-    private RowBatch NewRowBatch() => new(_engine, _reusedHeaders);
+    private RowBatch NewRowBatch() => new(engine, _reusedHeaders);
 
     // Returns the version of the entry with the highest sequence.
     private LogPosition ReadHighestVersion()
     {
-        using RowIterator changes = _engine.Scan(ColumnFamily.Changes, snapshot: null, fillCache: false);
+        using RowIterator changes = engine.Scan(ColumnFamily.Changes);
         changes.SeekToLast();
         if (!changes.IsValid)
         {
@@ -188,12 +168,12 @@ internal sealed class StoreWriter
         // In the change index, the entry's key follows its sequence.
         ReadOnlySpan<byte> key = changes.Key[sizeof(long)..];
         int keyLength = key.Length;
-        RowHeader? header = _engine.Get<RowHeader?>(ColumnFamily.Entries, key, row =>
+        RowHeader? header = engine.Get<RowHeader?>(ColumnFamily.Entries, key, row =>
             RowFormat.ReadRowHeader(keyLength, row)
         );
         if (header is null)
         {
-            throw _engine.Fail(
+            throw engine.Fail(
                 "reading",
                 $"the change index names '{Encoding.UTF8.GetString(key)}', which has no entry",
                 isDamage: true
@@ -224,21 +204,21 @@ internal sealed class StoreWriter
         }
 
         WriteMeta(rows, old, next);
-        _expiryWatermark.Lower(rows.EarliestExpiry);
-        _cache.StartChange(rows.Keys);
+        expiryWatermark.Lower(rows.EarliestExpiry);
+        cache.StartChange(rows.Keys);
         try
         {
             rows.Write();
         }
         finally
         {
-            _cache.EndChange(rows.Keys);
-            _expiryWatermark.EndWrite();
+            cache.EndChange(rows.Keys);
+            expiryWatermark.EndWrite();
         }
 
         _state = next;
-        _directory.RecordWritten(_engine.Sequence);
-        _instruments.OnBatchWritten(rows.Bytes);
+        directory.RecordWritten(engine.Sequence);
+        instruments.OnBatchWritten(rows.Bytes);
     }
 
     // Usually writes only the meta rows that change. Writes all meta rows again whenever the engine has written new
@@ -247,14 +227,14 @@ internal sealed class StoreWriter
     // is damaged.
     private void WriteMeta(RowBatch rows, StoreState old, StoreState next)
     {
-        if (_manifestLengthAtFullMetaWrite == _directory.ManifestLength)
+        if (_manifestLengthAtFullMetaWrite == directory.ManifestLength)
         {
             MetaRows.Write(_rowBuffer, rows.PutMeta, old, next);
         }
         else
         {
-            MetaRows.WriteAll(_rowBuffer, rows.PutMeta, _clusterId, _storeId, next);
-            _manifestLengthAtFullMetaWrite = _directory.ManifestLength;
+            MetaRows.WriteAll(_rowBuffer, rows.PutMeta, options.ClusterId, _storeId, next);
+            _manifestLengthAtFullMetaWrite = directory.ManifestLength;
         }
     }
 
@@ -313,7 +293,7 @@ internal sealed class StoreWriter
 
         Dictionary<string, RowHeader> existing = _cleanup.Existing;
         _cleanup = null;
-        DateTimeOffset now = _time.GetUtcNow();
+        DateTimeOffset now = options.TimeProvider.GetUtcNow();
         foreach (Entry entry in page.Entries)
         {
             rows.Put(entry, now, ExistingRowOf(entry.Key, after, existing));
@@ -344,7 +324,7 @@ internal sealed class StoreWriter
         }
 
         using var rows = NewRowBatch();
-        DateTimeOffset now = _time.GetUtcNow(); // the page has no write times, so tombstones age from now
+        DateTimeOffset now = options.TimeProvider.GetUtcNow(); // the page has no write times, so tombstones age from now
         foreach (Entry entry in page.Entries)
         {
             rows.Put(entry, now);
@@ -414,7 +394,7 @@ internal sealed class StoreWriter
         return true;
     }
 
-    private bool HasRow(ColumnFamily family, RowWriter key) => _engine.Get(family, key.Written, static _ => true);
+    private bool HasRow(ColumnFamily family, RowWriter key) => engine.Get(family, key.Written, static _ => true);
 
     // Scans the store's entries in the page's range of keys. Removes each entry whose key is not in the page. Collects
     // the headers of the remaining entries, so that WritePage need not read those rows again. Returns false if the scan
@@ -436,7 +416,7 @@ internal sealed class StoreWriter
         int scanned = 0;
         int removed = 0;
         byte[]? startKey = cleanup.ResumeKey ?? afterKey;
-        using RowIterator entryRows = _engine.Scan(ColumnFamily.Entries, snapshot: null, fillCache: false);
+        using RowIterator entryRows = engine.Scan(ColumnFamily.Entries);
         for (entryRows.Seek(startKey ?? []); entryRows.IsValid; entryRows.Next())
         {
             if (lastKey is not null && entryRows.Key.SequenceCompareTo(lastKey) > 0)

@@ -15,7 +15,6 @@ internal sealed class CheckCommand : CliCommand
     private const double CallTimeoutSeconds = 8; // monitoring systems usually give up after 10 seconds
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
 
-    private readonly SharedOptions _shared;
     private readonly Option<int> _masters = new("--masters")
     {
         Description = "Expected number of masters in sync, 1 or 2. Use 1 for a lone node.",
@@ -42,6 +41,7 @@ internal sealed class CheckCommand : CliCommand
         : base(
             "check",
             "Check the health of the cluster. Exit code 0: healthy, 1: warning, 2: critical or no response.",
+            shared,
             terminal,
             "diststore check",
             "diststore check --url http://10.0.0.11:8181,http://10.0.0.12:8181 --nodes 5",
@@ -49,7 +49,6 @@ internal sealed class CheckCommand : CliCommand
             "diststore check --nodes a,b,c --wait 5m"
         )
     {
-        _shared = shared;
         AddParameters(_masters, _nodes, _wait);
     }
 
@@ -71,7 +70,7 @@ internal sealed class CheckCommand : CliCommand
             health = HealthOf(exception);
         }
 
-        bool isJson = _shared.OutputOf(parsed, Terminal) == OutputKind.Json;
+        bool isJson = OutputOf(parsed) == OutputKind.Json;
         var json = new CheckOutput(health.Level.ToString().ToLowerInvariant(), health.Findings);
         await Terminal.Text.WriteLineAsync(isJson ? CliJson.Line(json) : health.Summary);
         return (int)health.Level;
@@ -83,7 +82,7 @@ internal sealed class CheckCommand : CliCommand
         ExpectedCluster expected = ParseExpectedCluster(parsed);
         TimeSpan wait = parsed.GetValue(_wait) is { } time ? Durations.Parse(time) : TimeSpan.Zero;
         long began = Stopwatch.GetTimestamp();
-        using DiststoreClient client = _shared.CreateClient(parsed, Terminal, CallTimeoutSeconds);
+        using DiststoreClient client = Shared.CreateClient(parsed, Terminal, CallTimeoutSeconds);
         Health health = await CheckOnceAsync(client, expected, cancellationToken);
         while (health.Level != HealthLevel.Ok && Stopwatch.GetElapsedTime(began) < wait)
         {

@@ -121,17 +121,6 @@ internal sealed class ForceElectionCommand : ClusterCommand
 
     // Returns the last position in a node's log, or (0, 0) if it is unknown. Nodes are compared by this position,
     // because a node's number of keys does not show which writes the node lacks.
-    private static (long Epoch, long Sequence) EndOfLog(NodeRow? row)
-    {
-        if (
-            row?.LastLogPosition?.Split('-') is [string epochText, string sequenceText]
-            && long.TryParse(epochText, NumberStyles.None, CultureInfo.InvariantCulture, out long epoch)
-            && long.TryParse(sequenceText, NumberStyles.None, CultureInfo.InvariantCulture, out long sequence)
-        )
-        {
-            return (epoch, sequence);
-        }
-
-        return (Epoch: 0, Sequence: 0);
-    }
+    private static (long Epoch, long Sequence) EndOfLog(NodeRow? row) =>
+        EntryVersion.ParseOrNull(row?.LastLogPosition)?.Position ?? (Epoch: 0, Sequence: 0);
 }

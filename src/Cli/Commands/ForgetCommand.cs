@@ -10,7 +10,6 @@ namespace Diststore.Cli.Commands;
 /// </summary>
 internal sealed class ForgetCommand : CliCommand
 {
-    private readonly SharedOptions _shared;
     private readonly Argument<string> _node = new("node") { Description = "The name of the node.", HelpName = "NODE" };
     private readonly Option<string?> _config = Daemon.CreateConfigOption();
 
@@ -18,11 +17,11 @@ internal sealed class ForgetCommand : CliCommand
         : base(
             "forget",
             "Stop reporting a node that is down and will not come back. Run it on another node.",
+            shared,
             terminal,
             "diststore forget c"
         )
     {
-        _shared = shared;
         AddParameters(_node, _config);
     }
 
@@ -36,7 +35,7 @@ internal sealed class ForgetCommand : CliCommand
             .. Daemon.SettingsArguments(parsed.GetValue(_config)),
         ];
         string report = await new Daemon(Terminal).RunAsync(arguments, cancellationToken);
-        await _shared.PrintReportAsync(parsed, Terminal, report);
+        await Shared.PrintReportAsync(parsed, Terminal, report);
         return ExitCode.Success;
     }
 }

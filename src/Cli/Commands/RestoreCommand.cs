@@ -10,7 +10,6 @@ namespace Diststore.Cli.Commands;
 /// </summary>
 internal sealed class RestoreCommand : CliCommand
 {
-    private readonly SharedOptions _shared;
     private readonly Argument<string?> _file = new("file")
     {
         Description = "The backup.",
@@ -36,13 +35,13 @@ internal sealed class RestoreCommand : CliCommand
         : base(
             "restore",
             "Replace the data of the whole cluster with a backup. Stop all nodes first.",
+            shared,
             terminal,
             "diststore restore monday.backup",
             "diststore restore --empty",
             "diststore restore --source a"
         )
     {
-        _shared = shared;
         AddParameters(_file, _empty, _source, _config, _yes);
     }
 
@@ -62,7 +61,7 @@ internal sealed class RestoreCommand : CliCommand
         }
 
         string report = await daemon.RunAsync(arguments, cancellationToken);
-        await _shared.PrintReportAsync(parsed, Terminal, report);
+        await Shared.PrintReportAsync(parsed, Terminal, report);
         return ExitCode.Success;
     }
 

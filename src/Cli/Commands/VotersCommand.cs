@@ -10,7 +10,6 @@ namespace Diststore.Cli.Commands;
 /// </summary>
 internal sealed class VotersCommand : CliCommand
 {
-    private readonly SharedOptions _shared;
     private readonly Argument<string[]> _request = new("request")
     {
         Description =
@@ -28,12 +27,12 @@ internal sealed class VotersCommand : CliCommand
         : base(
             "voters",
             "Show or replace the nodes that keep the membership and the masters' view.",
+            shared,
             terminal,
             "diststore voters",
             "diststore voters replace 10.0.0.13 10.0.0.14"
         )
     {
-        _shared = shared;
         AddParameters(_request, _config, _yes);
     }
 
@@ -58,7 +57,7 @@ internal sealed class VotersCommand : CliCommand
             ["--voters", string.Join(' ', request), .. settings],
             cancellationToken
         );
-        bool isJson = _shared.OutputOf(parsed, Terminal) == OutputKind.Json;
+        bool isJson = OutputOf(parsed) == OutputKind.Json;
         await Terminal.Text.WriteLineAsync(isJson ? output : JsonToText(output));
         return ExitCode.Success;
     }

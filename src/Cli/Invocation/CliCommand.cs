@@ -9,11 +9,19 @@ internal abstract class CliCommand : Command
 {
     /// <param name="name">The name of the command.</param>
     /// <param name="description">One sentence.</param>
+    /// <param name="shared">The options of all commands.</param>
     /// <param name="terminal">The input and output.</param>
     /// <param name="examples">Complete command lines, at least one.</param>
-    protected CliCommand(string name, string description, Terminal terminal, params string[] examples)
+    protected CliCommand(
+        string name,
+        string description,
+        SharedOptions shared,
+        Terminal terminal,
+        params string[] examples
+    )
         : base(name, description)
     {
+        Shared = shared;
         Terminal = terminal;
         Examples = examples;
         SetAction(RunSafelyAsync);
@@ -24,6 +32,12 @@ internal abstract class CliCommand : Command
 
     /// <summary>The input and output.</summary>
     protected Terminal Terminal { get; }
+
+    /// <summary>The options of all commands.</summary>
+    protected SharedOptions Shared { get; }
+
+    /// <summary>Returns the output format.</summary>
+    protected OutputKind OutputOf(ParseResult parsed) => Shared.OutputOf(parsed, Terminal);
 
     /// <summary>Adds arguments and options.</summary>
     protected void AddParameters(params ReadOnlySpan<Symbol> symbols)

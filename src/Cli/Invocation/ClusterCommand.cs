@@ -5,27 +5,18 @@ using Diststore.Client;
 namespace Diststore.Cli.Invocation;
 
 /// <summary>A command that connects to a cluster.</summary>
-internal abstract class ClusterCommand : CliCommand
+internal abstract class ClusterCommand(
+    string name,
+    string description,
+    SharedOptions shared,
+    Terminal terminal,
+    params string[] examples
+) : CliCommand(name, description, shared, terminal, examples)
 {
     private static readonly TimeSpan RepeatInterval = TimeSpan.FromSeconds(1);
 
-    private readonly SharedOptions _shared;
-
-    /// <inheritdoc cref="CliCommand(string, string, Terminal, string[])"/>
-    protected ClusterCommand(
-        string name,
-        string description,
-        SharedOptions shared,
-        Terminal terminal,
-        params string[] examples
-    )
-        : base(name, description, terminal, examples) => _shared = shared;
-
-    /// <summary>Returns the output format.</summary>
-    protected OutputKind OutputOf(ParseResult parsed) => _shared.OutputOf(parsed, Terminal);
-
     /// <summary>Returns the addresses of the cluster.</summary>
-    protected string[] AddressesOf(ParseResult parsed) => _shared.AddressesOf(parsed, Terminal);
+    protected string[] AddressesOf(ParseResult parsed) => Shared.AddressesOf(parsed, Terminal);
 
     /// <summary>
     /// Returns the command's own default for <c>--timeout</c>, or null to use the default of
@@ -73,5 +64,5 @@ internal abstract class ClusterCommand : CliCommand
         Justification = "The client lives until the process ends."
     )]
     protected sealed override Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken) =>
-        RunAsync(_shared.CreateClient(parsed, Terminal, DefaultTimeoutSeconds(parsed)), parsed, cancellationToken);
+        RunAsync(Shared.CreateClient(parsed, Terminal, DefaultTimeoutSeconds(parsed)), parsed, cancellationToken);
 }

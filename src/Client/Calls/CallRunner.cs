@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Net;
+using System.Text.Json.Serialization.Metadata;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Client;
@@ -168,6 +169,33 @@ internal sealed partial class CallRunner : IDisposable
         Func<ServerResponse, Problem?, ParsedResponse<T>> parse,
         CancellationToken cancellationToken
     ) => RunAsync(call, (response, problem, _) => ValueTask.FromResult(parse(response, problem)), cancellationToken);
+
+    /// <summary>Runs a call whose result is in the JSON body of a response with the status 200, with retries.</summary>
+    /// <exception cref="DiststoreException">The call failed.</exception>
+    public Task<T> RunJsonAsync<TBody, T>(
+        Call call,
+        JsonTypeInfo<TBody> type,
+        Func<TBody, ServerResponse, T> convert,
+        CancellationToken cancellationToken
+    )
+    {
+        return RunAsync(call, ParseAsync, cancellationToken);
+
+        async ValueTask<ParsedResponse<T>> ParseAsync(
+            ServerResponse response,
+            Problem? problem,
+            CancellationToken attemptCancellation
+        )
+        {
+            if (response.Status != 200)
+            {
+                return ParsedResponse<T>.None;
+            }
+
+            TBody body = await response.ReadJsonAsync(type, attemptCancellation).ConfigureAwait(false);
+            return new(convert(body, response));
+        }
+    }
 
     /// <summary>
     /// Makes one attempt of a call, at one address. The response must begin within <paramref name="timeLimit"/>. Once

@@ -50,24 +50,9 @@ internal static class Keys
     /// <summary>Percent-encodes all but unreserved characters (RFC 3986, section 2.3).</summary>
     public static string Escape(string text)
     {
-        byte[] bytes = StrictUtf8.GetBytes(text);
-        var escaped = new StringBuilder(bytes.Length + 16);
-        foreach (byte value in bytes)
-        {
-            if (char.IsAsciiLetterOrDigit((char)value) || value is (byte)'-' or (byte)'.' or (byte)'_' or (byte)'~')
-            {
-                escaped.Append((char)value);
-            }
-            else
-            {
-                escaped.Append('%').Append(HexDigit(value >> 4)).Append(HexDigit(value & 0xF));
-            }
-        }
-
-        return escaped.ToString();
+        _ = StrictUtf8.GetByteCount(text); // throws on an unpaired surrogate, which Uri would replace
+        return Uri.EscapeDataString(text);
     }
-
-    private static char HexDigit(int value) => "0123456789ABCDEF"[value];
 
     private static int CountBytes(string text, string parameterName)
     {

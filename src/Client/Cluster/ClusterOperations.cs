@@ -125,7 +125,7 @@ public sealed class ClusterOperations
     {
         string target = string.Create(CultureInfo.InvariantCulture, $"/v1/events?limit={limit}");
         var call = new Call("events", HttpMethod.Get, target, RetryCondition.Always);
-        return _runner.RunAsync(call, ParseEventsAsync, cancellationToken);
+        return _runner.RunJsonAsync(call, ApiJson.Default.EventsResponse, ParseEvents, cancellationToken);
     }
 
     private Task<ClusterState> ChangeAsync(string operation, string target, CancellationToken cancellationToken)
@@ -135,42 +135,18 @@ public sealed class ClusterOperations
     }
 
     private Task<ClusterState> RunAsync(Call call, CancellationToken cancellationToken) =>
-        _runner.RunAsync(call, ParseStateAsync, cancellationToken);
+        _runner.RunJsonAsync(call, ApiJson.Default.ClusterState, ParseState, cancellationToken);
 
-    private static async ValueTask<ParsedResponse<ClusterEvent[]>> ParseEventsAsync(
-        ServerResponse response,
-        Problem? problem,
-        CancellationToken attemptCancellation
-    )
+    private static ClusterEvent[] ParseEvents(EventsResponse body, ServerResponse response)
     {
-        if (response.Status != 200)
-        {
-            return ParsedResponse<ClusterEvent[]>.None;
-        }
-
-        EventsResponse body = await response
-            .ReadJsonAsync(ApiJson.Default.EventsResponse, attemptCancellation)
-            .ConfigureAwait(false);
         ApiJson.CheckNoNulls(body.Events);
-        return new(body.Events);
+        return body.Events;
     }
 
-    private static async ValueTask<ParsedResponse<ClusterState>> ParseStateAsync(
-        ServerResponse response,
-        Problem? problem,
-        CancellationToken attemptCancellation
-    )
+    private static ClusterState ParseState(ClusterState state, ServerResponse response)
     {
-        if (response.Status != 200)
-        {
-            return ParsedResponse<ClusterState>.None;
-        }
-
-        ClusterState state = await response
-            .ReadJsonAsync(ApiJson.Default.ClusterState, attemptCancellation)
-            .ConfigureAwait(false);
         ApiJson.CheckNoNulls(state.Nodes);
         ApiJson.CheckNoNulls(state.Masters?.Missing ?? []);
-        return new(state);
+        return state;
     }
 }

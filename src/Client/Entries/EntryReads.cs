@@ -140,9 +140,9 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
             int keysRead = 0;
             while (keysRead < chunk.Length)
             {
-                MultiGetPage page = await ReadManyAsync(chunk[keysRead..], options, cancellationToken)
+                DiststoreEntry?[] page = await ReadManyAsync(chunk[keysRead..], options, cancellationToken)
                     .ConfigureAwait(false);
-                foreach (DiststoreEntry? entry in page.Entries)
+                foreach (DiststoreEntry? entry in page)
                 {
                     yield return new(chunk[keysRead], entry);
                     keysRead++;
@@ -172,16 +172,16 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         }
 
         options = (options ?? new ReadOptions()) with { Consistency = Consistency.Strong };
-        MultiGetPage page = await ReadManyAsync([.. keys], options, cancellationToken).ConfigureAwait(false);
-        if (page.Entries.Count != keys.Count)
+        DiststoreEntry?[] page = await ReadManyAsync([.. keys], options, cancellationToken).ConfigureAwait(false);
+        if (page.Length != keys.Count)
         {
             throw new DiststoreResponseException(
                 $"The values of the {keys.Count} keys are too large for one snapshot. "
-                    + $"Only {page.Entries.Count} of them fit."
+                    + $"Only {page.Length} of them fit."
             );
         }
 
-        return page.Entries;
+        return page;
     }
 
     private Call CreateCall(string operation, HttpMethod method, string target, ReadOptions? options)
@@ -190,7 +190,11 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         return call.WithConsistency(options, session);
     }
 
-    private Task<MultiGetPage> ReadManyAsync(string[] keys, ReadOptions? options, CancellationToken cancellationToken)
+    private Task<DiststoreEntry?[]> ReadManyAsync(
+        string[] keys,
+        ReadOptions? options,
+        CancellationToken cancellationToken
+    )
     {
         Array.ForEach(keys, Keys.Check);
         byte[] body = JsonSerializer.SerializeToUtf8Bytes(new ReadRequest(keys), ApiJson.Default.ReadRequest);
@@ -198,22 +202,10 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         {
             Content = () => ApiJson.Content(body),
         };
-        return runner.RunAsync(call, ParseAsync, cancellationToken);
+        return runner.RunJsonAsync(call, ApiJson.Default.ReadResponse, Parse, cancellationToken);
 
-        async ValueTask<ParsedResponse<MultiGetPage>> ParseAsync(
-            ServerResponse response,
-            Problem? problem,
-            CancellationToken attemptCancellation
-        )
+        DiststoreEntry?[] Parse(ReadResponse page, ServerResponse response)
         {
-            if (response.Status != 200)
-            {
-                return ParsedResponse<MultiGetPage>.None;
-            }
-
-            ReadResponse page = await response
-                .ReadJsonAsync(ApiJson.Default.ReadResponse, attemptCancellation)
-                .ConfigureAwait(false);
             DiststoreEntry?[] entries = [.. page.Entries.Select(entry => entry?.ToEntry(response.Node, response.Age))];
             // Next is the index of the first key that the response leaves out. It is null if all keys are answered.
             long answeredKeys = page.Next ?? keys.Length;
@@ -224,7 +216,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
                 );
             }
 
-            return new(new MultiGetPage(entries));
+            return entries;
         }
     }
 
@@ -256,6 +248,4 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
             Node = response.Node,
         };
     }
-
-    private sealed record MultiGetPage(IReadOnlyList<DiststoreEntry?> Entries);
 }

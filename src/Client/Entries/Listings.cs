@@ -105,24 +105,17 @@ internal sealed class Listings(CallRunner runner, Session? session)
     {
         string target = $"/v1/kv?count=true{RangeQuery(prefix, after)}";
         var call = new Call("count", HttpMethod.Get, target, RetryCondition.Always) { Timeout = options?.Timeout };
-        return runner.RunAsync(call.WithConsistency(options, session), ParseAsync, cancellationToken);
+        return runner.RunJsonAsync(
+            call.WithConsistency(options, session),
+            ApiJson.Default.CountResponse,
+            Parse,
+            cancellationToken
+        );
 
-        async ValueTask<ParsedResponse<CountResponse>> ParseAsync(
-            ServerResponse response,
-            Problem? problem,
-            CancellationToken attemptCancellation
-        )
+        CountResponse Parse(CountResponse body, ServerResponse response)
         {
-            if (response.Status != 200)
-            {
-                return ParsedResponse<CountResponse>.None;
-            }
-
-            CountResponse body = await response
-                .ReadJsonAsync(ApiJson.Default.CountResponse, attemptCancellation)
-                .ConfigureAwait(false);
             CheckAdvances(body.Next, after);
-            return new(body);
+            return body;
         }
     }
 
@@ -195,26 +188,19 @@ internal sealed class Listings(CallRunner runner, Session? session)
         string valuesQuery = includeValues ? "&values=true" : "";
         string target = $"/v1/kv?limit={limit}{valuesQuery}{RangeQuery(prefix, after)}";
         var call = new Call("list", HttpMethod.Get, target, RetryCondition.Always) { Timeout = options?.Timeout };
-        return runner.RunAsync(call.WithConsistency(consistency, session), ParseAsync, cancellationToken);
+        return runner.RunJsonAsync(
+            call.WithConsistency(consistency, session),
+            ApiJson.Default.ListResponse,
+            Parse,
+            cancellationToken
+        );
 
-        async ValueTask<ParsedResponse<ListPage<T>>> ParseAsync(
-            ServerResponse response,
-            Problem? problem,
-            CancellationToken attemptCancellation
-        )
+        ListPage<T> Parse(ListResponse body, ServerResponse response)
         {
-            if (response.Status != 200)
-            {
-                return ParsedResponse<ListPage<T>>.None;
-            }
-
-            ListResponse body = await response
-                .ReadJsonAsync(ApiJson.Default.ListResponse, attemptCancellation)
-                .ConfigureAwait(false);
             ApiJson.CheckNoNulls(body.Keys);
             T[] entries = [.. body.Keys.Select(entry => convert(entry, response.Node))];
             CheckAdvances(body.Next, after);
-            return new(new ListPage<T>(entries, body.Next, body.Id));
+            return new ListPage<T>(entries, body.Next, body.Id);
         }
     }
 }

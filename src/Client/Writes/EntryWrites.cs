@@ -99,7 +99,9 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         DeleteResponse batch;
         do
         {
-            batch = await runner.RunAsync(call, ParseDeletePrefixAsync, cancellationToken).ConfigureAwait(false);
+            batch = await runner
+                .RunJsonAsync(call, ApiJson.Default.DeleteResponse, ParseDeletePrefix, cancellationToken)
+                .ConfigureAwait(false);
             deleted += batch.Deleted;
         } while (batch.More);
 
@@ -181,22 +183,10 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         }
     }
 
-    private async ValueTask<ParsedResponse<DeleteResponse>> ParseDeletePrefixAsync(
-        ServerResponse response,
-        Problem? problem,
-        CancellationToken attemptCancellation
-    )
+    private DeleteResponse ParseDeletePrefix(DeleteResponse batch, ServerResponse response)
     {
-        if (response.Status != 200)
-        {
-            return ParsedResponse<DeleteResponse>.None;
-        }
-
-        DeleteResponse batch = await response
-            .ReadJsonAsync(ApiJson.Default.DeleteResponse, attemptCancellation)
-            .ConfigureAwait(false);
         session?.RecordWrite(response.Sequence);
-        return new(batch);
+        return batch;
     }
 
     private static string ExpiryQuery(Expiry expiry)

@@ -80,8 +80,6 @@ public sealed class ConcurrencyLimiter(
     /// <summary>Runs <paramref name="work"/> within the limit, or calls <paramref name="reject"/>.</summary>
     public async Task<T> RunAsync<T>(Func<Task<T>> work, Func<T> reject)
     {
-        ArgumentNullException.ThrowIfNull(work);
-        ArgumentNullException.ThrowIfNull(reject);
         if (!await AcquireAsync())
         {
             return reject();

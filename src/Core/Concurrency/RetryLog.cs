@@ -23,7 +23,6 @@ public sealed class RetryLog
     /// <summary>Records a failure. Returns whether to log it.</summary>
     public bool OnFailure(string reason)
     {
-        ArgumentNullException.ThrowIfNull(reason);
         if (_reasons.Count >= MaxReasons)
         {
             return false;

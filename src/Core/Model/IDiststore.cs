@@ -66,11 +66,7 @@ public static class DiststoreExtensions
         this IDiststore diststore,
         Write write,
         CancellationToken cancellationToken = default
-    )
-    {
-        ArgumentNullException.ThrowIfNull(diststore);
-        return diststore.WriteAsync(Transaction.Of(write), cancellationToken);
-    }
+    ) => diststore.WriteAsync(Transaction.Of(write), cancellationToken);
 }
 
 /// <summary>Requests for one node. A node name of <see langword="null"/> means the called node.</summary>
@@ -288,7 +284,6 @@ public sealed record DeletedKeys(
     /// <summary>Returns true if the range includes the key.</summary>
     public bool Contains(string key)
     {
-        ArgumentNullException.ThrowIfNull(key);
         if (!key.StartsWith(Prefix, StringComparison.Ordinal))
         {
             return false;

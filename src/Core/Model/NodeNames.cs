@@ -13,11 +13,8 @@ public static class NodeNames
     public const string Format = "1 to 64 letters, digits, dots, dashes or underscores, not dots alone";
 
     /// <summary>Returns whether this is a valid name.</summary>
-    public static bool IsValid(string name)
-    {
-        ArgumentNullException.ThrowIfNull(name);
-        return name.Length is >= 1 and <= MaxLength && name.All(IsAllowed) && name.Any(static c => c != '.');
-    }
+    public static bool IsValid(string name) =>
+        name.Length is >= 1 and <= MaxLength && name.All(IsAllowed) && name.Any(static c => c != '.');
 
     private static bool IsAllowed(char c) => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' or '_';
 }

@@ -6,7 +6,6 @@ public static class RandomIds
     /// <summary>Returns 128 random bits.</summary>
     public static Guid Create(Random random)
     {
-        ArgumentNullException.ThrowIfNull(random);
         Span<byte> bytes = stackalloc byte[16];
         random.NextBytes(bytes);
         return new Guid(bytes);

@@ -165,11 +165,7 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
         }
         finally
         {
-            _ = context.OnSchedulerAsync(() =>
-            {
-                _slots.Release();
-                return Task.FromResult(true);
-            });
+            _ = context.RunOnSchedulerAsync(() => _slots.Release());
         }
     }
 }

@@ -60,7 +60,6 @@ public sealed partial class Voter : IVoter
     /// </summary>
     public Voter(VoterContext context, VoterState? state)
     {
-        ArgumentNullException.ThrowIfNull(context);
         _context = context;
         _log = context.Log;
         _savedState = state;

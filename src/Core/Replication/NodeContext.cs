@@ -83,6 +83,14 @@ internal sealed class NodeContext
     /// <summary>Runs work on the node's scheduler. Thread-safe.</summary>
     public Task<T> OnSchedulerAsync<T>(Func<Task<T>> work) => NodeScheduler.RunAsync(Scheduler, work);
 
+    /// <summary>Runs an action on the node's scheduler. Thread-safe.</summary>
+    public Task RunOnSchedulerAsync(Action action) =>
+        OnSchedulerAsync(() =>
+        {
+            action();
+            return Task.FromResult(true);
+        });
+
     /// <summary>
     /// Records the newest view. Cancels the calls to each former primary that is no longer in sync, because such a node
     /// may hang. The cancellation is delayed a little, so that replies that are on their way can still arrive.

@@ -59,8 +59,6 @@ public sealed class EntryCounts
     /// <summary>Returns <paramref name="next"/> with the counts of <paramref name="old"/> plus these.</summary>
     public StoreState ApplyTo(StoreState next, StoreState old)
     {
-        ArgumentNullException.ThrowIfNull(next);
-        ArgumentNullException.ThrowIfNull(old);
         return next with
         {
             Entries = old.Entries + _entries,

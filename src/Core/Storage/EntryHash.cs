@@ -19,7 +19,6 @@ public static class EntryHash
     /// <param name="entry">The entry.</param>
     public static long Of(ReadOnlySpan<byte> key, Entry entry)
     {
-        ArgumentNullException.ThrowIfNull(entry);
         string mediaType = entry.ContentType ?? "";
         int maxBytes = Encoding.UTF8.GetMaxByteCount(mediaType.Length);
         Span<byte> buffer = maxBytes <= MaxStackBytes ? stackalloc byte[MaxStackBytes] : new byte[maxBytes];

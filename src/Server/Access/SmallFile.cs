@@ -21,7 +21,6 @@ public static class SmallFile
     /// </param>
     public static string? Read(string path, int maxBytes, Span<byte> content, out int length, out bool isExposed)
     {
-        ArgumentNullException.ThrowIfNull(path);
         length = 0;
         isExposed = false;
         try

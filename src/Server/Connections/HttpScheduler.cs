@@ -37,14 +37,13 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
         _alwaysEnqueue = new SchedulerAwaitable(Enqueue);
     }
 
-    /// <summary>Serves a connection whose work runs on this scheduler.</summary>
+    /// <summary>Serves a connection whose work runs on this scheduler. Counts the bytes that it sends.</summary>
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
     {
         IDuplexPipe transport = connection.Transport;
-        connection.Transport = new QueuedPipe(
-            Schedule(transport.Input),
-            Schedule(transport.Output, connection.Features.Get<ClientProgress>())
-        );
+        TrackedConnection? tracked = connection.Features.Get<TrackedConnection>();
+        var output = new QueuedWriter(transport.Output, this, tracked?.Progress, tracked?.Stats);
+        connection.Transport = new QueuedPipe(Schedule(transport.Input), output);
         try
         {
             await serve(connection);
@@ -203,13 +202,22 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
 
     // Continues flushes on the scheduler. Large flushes also begin on the scheduler, because the transport sends on the
     // flushing thread, and a large send takes long.
-    private sealed class QueuedWriter(PipeWriter inner, HttpScheduler scheduler, ClientProgress? client) : PipeWriter
+    private sealed class QueuedWriter(
+        PipeWriter inner,
+        HttpScheduler scheduler,
+        ClientProgress? client,
+        ConnectionStats? stats = null
+    ) : PipeWriter
     {
         public override bool CanGetUnflushedBytes => inner.CanGetUnflushedBytes;
 
         public override long UnflushedBytes => inner.UnflushedBytes;
 
-        public override void Advance(int count) => inner.Advance(count);
+        public override void Advance(int count)
+        {
+            stats?.AddSentBytes(count);
+            inner.Advance(count);
+        }
 
         public override Memory<byte> GetMemory(int sizeHint = 0) => inner.GetMemory(sizeHint);
 

@@ -1,4 +1,3 @@
-using System.IO.Pipelines;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Connections;
@@ -10,7 +9,8 @@ namespace Diststore.Server.Connections;
 /// Computes the request statistics of this process. Each connection counts its own requests without a lock, and these
 /// counts are collected once a second. Latencies and hot keys come from a sample of the requests. Thread-safe.
 /// </summary>
-internal sealed class RequestStats : IRequestStats
+internal sealed class RequestStats(ConnectionLimit connections, ServerOptions options, TimeProvider time)
+    : IRequestStats
 {
     /// <summary>
     /// The number of keys that are tracked. Beyond this number, the key with the fewest reads is dropped.
@@ -19,9 +19,6 @@ internal sealed class RequestStats : IRequestStats
 
     private const double LatencyPercentile = 0.99;
 
-    private readonly ConnectionLimit _connections;
-    private readonly ServerOptions _options;
-    private readonly TimeProvider _time;
     private readonly Lock _lock = new();
 
     // _lock guards all fields below. Older counts fade out within a window: rates and latencies within _requestWindow,
@@ -39,32 +36,18 @@ internal sealed class RequestStats : IRequestStats
     private readonly Dictionary<string, long> _writesByToken = new(StringComparer.Ordinal);
     private RequestCounts _decayedCounts; // of all connections, in _requestWindow
     private double _keyReads; // the estimated reads of all keys, in _keyWindow
-    private long _collectedAt; // the timestamp of the last collection; read also without the lock
+    private long _collectedAt = time.GetTimestamp(); // of the last collection; read also without the lock
 
-    /// <param name="connections">The open connections.</param>
-    /// <param name="options">The options of the API.</param>
-    /// <param name="time">The clock.</param>
-    public RequestStats(ConnectionLimit connections, ServerOptions options, TimeProvider time)
-    {
-        _connections = connections;
-        _options = options;
-        _time = time;
-        _collectedAt = time.GetTimestamp();
-    }
-
-    /// <summary>Serves a connection. Counts its bytes, and collects its counts when it ends.</summary>
+    /// <summary>Serves a connection, and collects its counts when it ends.</summary>
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
     {
         ConnectionStats stats = connection.Features.GetRequiredFeature<TrackedConnection>().Stats;
-        IDuplexPipe transport = connection.Transport;
-        connection.Transport = new CountedTransport(transport, stats);
         try
         {
             await serve(connection);
         }
         finally
         {
-            connection.Transport = transport;
             lock (_lock)
             {
                 Collect(stats, decayFactor: 1);
@@ -124,7 +107,7 @@ internal sealed class RequestStats : IRequestStats
         if (weight > 0)
         {
             string? readKey = !isWrite && keys.Length == 1 ? keys[0] : null;
-            AddSample(isWrite, readKey, weight, _time.GetElapsedTime(startedAt));
+            AddSample(isWrite, readKey, weight, time.GetElapsedTime(startedAt));
         }
     }
 
@@ -135,7 +118,7 @@ internal sealed class RequestStats : IRequestStats
     public void CollectAllIfDue(TrackedConnection connection)
     {
         long ticksSinceCollection = connection.LastEndedAt - Volatile.Read(ref _collectedAt);
-        long ticksPerSecond = _time.TimestampFrequency;
+        long ticksPerSecond = time.TimestampFrequency;
         if (ticksSinceCollection >= ticksPerSecond)
         {
             TryCollectAll();
@@ -171,7 +154,7 @@ internal sealed class RequestStats : IRequestStats
     /// <inheritdoc/>
     public ProcessStats Read(bool withKeys)
     {
-        int openConnections = _connections.Count;
+        int openConnections = connections.Count;
         lock (_lock)
         {
             CollectAll();
@@ -182,7 +165,7 @@ internal sealed class RequestStats : IRequestStats
             // forwarded twice, and could so make the hits negative.
             rates = rates with { Hits = Math.Max(0, rates.Hits) };
             return new ProcessStats(
-                _options.Name,
+                options.Name,
                 rates,
                 _readLatencies.Percentile(LatencyPercentile),
                 _writeLatencies.Percentile(LatencyPercentile),
@@ -252,8 +235,8 @@ internal sealed class RequestStats : IRequestStats
     // millisecond for 10,000 connections.
     private void CollectAll()
     {
-        long now = _time.GetTimestamp();
-        double elapsed = _time.GetElapsedTime(_collectedAt, now).TotalSeconds;
+        long now = time.GetTimestamp();
+        double elapsed = time.GetElapsedTime(_collectedAt, now).TotalSeconds;
         Volatile.Write(ref _collectedAt, now);
         _requestWindow.Advance(elapsed);
         _keyWindow.Advance(elapsed);
@@ -262,7 +245,7 @@ internal sealed class RequestStats : IRequestStats
         _writeLatencies.Decay(_requestWindow.OldCountsFactor);
         _hotKeys.Decay(_keyWindow.OldCountsFactor);
         _keyReads *= _keyWindow.OldCountsFactor;
-        foreach (TrackedConnection connection in _connections.OpenConnections)
+        foreach (TrackedConnection connection in connections.OpenConnections)
         {
             Collect(connection.Stats, _requestWindow.NewCountsFactor);
         }
@@ -285,24 +268,6 @@ internal sealed class RequestStats : IRequestStats
         _decayedCounts = _decayedCounts.Plus(counts.Times(decayFactor));
     }
 
-    private KeyStats[] TopKeys()
-    {
-        IEnumerable<FrequentKeys.Item> hottest = _hotKeys
-            .Items.OrderByDescending(static item => item.Reads)
-            .Take(ProcessStats.MaxKeys);
-        var top = new List<KeyStats>();
-        int characters = 0;
-        foreach (FrequentKeys.Item item in hottest)
-        {
-            characters += item.Key.Length;
-            if (characters > ProcessStats.MaxKeyCharacters)
-            {
-                break;
-            }
-
-            top.Add(new KeyStats(item.Key, item.Reads / _keyWindow.Seconds));
-        }
-
-        return [.. top];
-    }
+    private KeyStats[] TopKeys() =>
+        ProcessStats.MostRead(_hotKeys.Items.Select(item => new KeyStats(item.Key, item.Reads / _keyWindow.Seconds)));
 }

@@ -31,7 +31,6 @@ public sealed partial class ConsoleLog : IDisposable
     /// <exception cref="ConfigurationException">A setting of the section is invalid.</exception>
     public ConsoleLog(IConfiguration configuration, LogLevel level = LogLevel.Information)
     {
-        ArgumentNullException.ThrowIfNull(configuration);
         CheckTimestampFormat(configuration);
         _settings = configuration.GetSection("Logging");
         _level = level;

@@ -50,7 +50,6 @@ public static class DiststoreHttp
         Action<ServerOptions>? configure = null
     )
     {
-        ArgumentNullException.ThrowIfNull(services);
         var options = new ServerOptions();
         configure?.Invoke(options);
         services.AddSingleton(options);
@@ -128,7 +127,6 @@ public static class DiststoreHttp
         CertificateFiles? certificates = null
     )
     {
-        ArgumentNullException.ThrowIfNull(builder);
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(address, port, ConfigureListener));
         return builder;
 
@@ -157,7 +155,6 @@ public static class DiststoreHttp
     /// </summary>
     public static void UseDiststore(this WebApplication app)
     {
-        ArgumentNullException.ThrowIfNull(app);
         IServiceProvider services = app.Services;
         app.Lifetime.ApplicationStopping.Register(services.GetRequiredService<ConnectionLimit>().OnStopping);
         if (Options(services).TokensFile is { } tokens)
@@ -186,7 +183,6 @@ public static class DiststoreHttp
     /// <param name="reason">Returns the reason for the outage. Called from any thread.</param>
     public static void UseOutage(this WebApplication app, string node, Func<string> reason)
     {
-        ArgumentNullException.ThrowIfNull(app);
         app.Use(RestoreRawPath);
         app.UseRouting();
         app.UseMiddleware<RequestCheckMiddleware>();

@@ -108,7 +108,6 @@ public sealed class ServerOptions
     /// </summary>
     public static IReadOnlyList<string> HostsOf(IPAddress listening, string node, IReadOnlyList<string>? allowed = null)
     {
-        ArgumentNullException.ThrowIfNull(listening);
         if (allowed is not null)
         {
             return [.. allowed, listening.ToString()];
@@ -120,7 +119,6 @@ public sealed class ServerOptions
     /// <summary>Parses up to 64 names or addresses, separated by commas, or <see cref="AnyHost"/>.</summary>
     public static bool TryParseHosts(string text, out IReadOnlyList<string> hosts)
     {
-        ArgumentNullException.ThrowIfNull(text);
         string[] parts = text.Split(',', StringSplitOptions.TrimEntries);
         hosts = parts;
         if (parts is [AnyHost])

@@ -25,7 +25,6 @@ public sealed class Roster(Func<string?>? voterAddress = null)
     /// </summary>
     public VoterReport WithNames(VoterReport report)
     {
-        ArgumentNullException.ThrowIfNull(report);
         MembershipRow[] rows = _table.Rows;
         return report with { Voters = [.. report.Voters.Select(voter => voter with { Name = NameAt(voter.Address) })] };
 

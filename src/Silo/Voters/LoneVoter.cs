@@ -16,7 +16,6 @@ public sealed class LoneVoter : IVoterTransport, IVoterStorage
     /// <summary>Creates a voter that has no cluster metadata yet.</summary>
     public LoneVoter(ILoggerFactory loggers)
     {
-        ArgumentNullException.ThrowIfNull(loggers);
         var context = new VoterContext(
             Address,
             [Address],

@@ -103,7 +103,6 @@ public sealed class MetadataMembershipTable(
     /// <inheritdoc/>
     public Task UpdateIAmAlive(MembershipEntry entry)
     {
-        ArgumentNullException.ThrowIfNull(entry);
         var report = new SignOfLife(entry.SiloAddress.ToParsableString(), entry.IAmAliveTime, storeId());
         return metadata.ReportAliveAsync(report);
     }

@@ -32,7 +32,6 @@ public sealed partial class MetadataViewStorage(MetadataClient metadata, TimePro
     /// <inheritdoc/>
     public async Task<bool> TryReplaceAsync(StoredView read, MasterView next, CommittedLog? committed)
     {
-        ArgumentNullException.ThrowIfNull(read);
         var expectedTag = (Guid)read.Tag!; // a random id of the document's content, for compare-and-swap
 
         bool isUnchanged = next == read.View && committed == read.Committed;

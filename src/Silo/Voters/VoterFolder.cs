@@ -76,7 +76,6 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
     /// <inheritdoc/>
     public Task SaveAsync(VoterState state)
     {
-        ArgumentNullException.ThrowIfNull(state);
         byte[] content = JsonSerializer.SerializeToUtf8Bytes(state, VoterJson.Default.VoterState);
         byte[] hash = Encoding.ASCII.GetBytes(HashOf(content));
         byte[] copy = [.. hash, (byte)'\n', .. content, (byte)'\n'];

@@ -22,8 +22,6 @@ public sealed class VoterOperator : IDisposable
     /// <param name="settings">The settings of the node on this machine.</param>
     public VoterOperator(VoterOptions options, CommonSettings settings)
     {
-        ArgumentNullException.ThrowIfNull(options);
-        ArgumentNullException.ThrowIfNull(settings);
         IReadOnlyList<string> clusterKeys = options.ClusterKeys;
         IServiceCollection services = new ServiceCollection().AddLogging().AddMetrics();
         PeerIdentity? identity = null;
@@ -45,7 +43,6 @@ public sealed class VoterOperator : IDisposable
     /// <exception cref="ConfigurationException">The request is invalid, or it cannot be done now.</exception>
     public async Task<string> RunAsync(string request)
     {
-        ArgumentNullException.ThrowIfNull(request);
         string[] words = request.Split(' ', StringSplitOptions.RemoveEmptyEntries);
         string[] hosts = [.. words.Skip(1).Select(_options.WithPort).Distinct()];
         return await ExplainFailureAsync(async () =>

@@ -112,8 +112,6 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         EventRecorder? events = null
     )
     {
-        ArgumentNullException.ThrowIfNull(options);
-        ArgumentNullException.ThrowIfNull(settings);
         await HostNames.CheckAsync(options.Join);
         VoterFolder folder;
         try
@@ -157,7 +155,6 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     /// <param name="stop">Ends the wait.</param>
     public async Task JoinAsync(Action<string> onWaiting, CancellationToken stop)
     {
-        ArgumentNullException.ThrowIfNull(onWaiting);
         var logFilter = new RetryLog();
         while (await UpdateSlotAsync() is { } problem)
         {

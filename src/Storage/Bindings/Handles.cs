@@ -38,32 +38,25 @@ internal sealed class DatabaseOptions : IDisposable
 /// </summary>
 internal sealed class EngineReadOptions
 {
-    public nint Handle { get; } = Native.rocksdb_readoptions_create();
+    /// <param name="snapshot">The snapshot to read; null for the current rows.</param>
+    /// <param name="fillCache">
+    /// False for a scan, which would evict the blocks that reads of single keys need from the block cache.
+    /// </param>
+    public EngineReadOptions(Snapshot? snapshot = null, bool fillCache = true)
+    {
+        Native.rocksdb_readoptions_set_verify_checksums(Handle, 1);
+        Native.rocksdb_readoptions_set_fill_cache(Handle, fillCache ? (byte)1 : (byte)0);
+        Native.rocksdb_readoptions_set_snapshot(Handle, snapshot?.Handle ?? 0);
+    }
 
     ~EngineReadOptions() => Native.rocksdb_readoptions_destroy(Handle);
 
-    public EngineReadOptions SetVerifyChecksums(bool value)
-    {
-        Native.rocksdb_readoptions_set_verify_checksums(Handle, value ? (byte)1 : (byte)0);
-        return this;
-    }
-
-    public EngineReadOptions SetFillCache(bool value)
-    {
-        Native.rocksdb_readoptions_set_fill_cache(Handle, value ? (byte)1 : (byte)0);
-        return this;
-    }
+    public nint Handle { get; } = Native.rocksdb_readoptions_create();
 
     /// <summary>Reads only from memory. Reads that need the disk return the error "Result incomplete".</summary>
     public EngineReadOptions SetMemoryOnly()
     {
         Native.rocksdb_readoptions_set_read_tier(Handle, 1); // kBlockCacheTier
-        return this;
-    }
-
-    public EngineReadOptions SetSnapshot(Snapshot snapshot)
-    {
-        Native.rocksdb_readoptions_set_snapshot(Handle, snapshot.Handle);
         return this;
     }
 }
@@ -142,8 +135,6 @@ internal sealed unsafe class Iterator(RocksDb db, ColumnFamily family, EngineRea
             Native.rocksdb_iter_seek(_handle, keyStart, (nuint)key.Length);
         }
     }
-
-    public void SeekToFirst() => Native.rocksdb_iter_seek_to_first(_handle);
 
     public void SeekToLast() => Native.rocksdb_iter_seek_to_last(_handle);
 

@@ -131,9 +131,6 @@ internal static unsafe partial class Native
     public static partial byte rocksdb_iter_valid(nint iterator);
 
     [LibraryImport(Library)]
-    public static partial void rocksdb_iter_seek_to_first(nint iterator);
-
-    [LibraryImport(Library)]
     public static partial void rocksdb_iter_seek_to_last(nint iterator);
 
     [LibraryImport(Library)]

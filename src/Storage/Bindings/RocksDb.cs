@@ -9,7 +9,7 @@ namespace Diststore.Storage.Bindings;
 internal sealed unsafe class RocksDb : IDisposable
 {
     private readonly nint[] _families; // native handles, indexed by ColumnFamily
-    private readonly EngineReadOptions _readOptions = new EngineReadOptions().SetVerifyChecksums(true);
+    private readonly EngineReadOptions _readOptions = new();
 
     private RocksDb(nint handle, nint[] families)
     {

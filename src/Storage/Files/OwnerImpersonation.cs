@@ -23,7 +23,6 @@ public static partial class OwnerImpersonation
     /// <exception cref="StoreOpenException">Root cannot work safely in the folder.</exception>
     public static T Run<T>(string path, Func<T> work)
     {
-        ArgumentNullException.ThrowIfNull(work);
         if (!OperatingSystem.IsLinux() || !Environment.IsPrivilegedProcess)
         {
             return work();

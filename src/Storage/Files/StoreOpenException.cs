@@ -40,8 +40,6 @@ public sealed class StoreOpenException(StoreOpenProblem problem, string message,
     /// <param name="error">The reason.</param>
     public static StoreOpenException Of(string failure, Exception error)
     {
-        ArgumentNullException.ThrowIfNull(error);
-
         // The codes of a full disk and an exhausted quota on Linux, then on Windows.
         bool isDiskFull = error is IOException { HResult: 28 or 122 or unchecked((int)0x80070070) };
         return new StoreOpenException(

@@ -12,11 +12,7 @@ public readonly record struct ChangeFilter(
 )
 {
     /// <summary>Selects keys by their prefix; an empty prefix selects all.</summary>
-    public static ChangeFilter OfPrefix(string prefix)
-    {
-        ArgumentNullException.ThrowIfNull(prefix);
-        return new ChangeFilter(prefix.Length == 0 ? null : prefix);
-    }
+    public static ChangeFilter OfPrefix(string prefix) => new ChangeFilter(prefix.Length == 0 ? null : prefix);
 
     /// <summary>Selects one key.</summary>
     public static ChangeFilter OfKey(string key) => new(key, IsKey: true);
@@ -24,7 +20,6 @@ public readonly record struct ChangeFilter(
     /// <summary>Returns whether the watcher receives changes of a key. Internal rows are never included.</summary>
     public bool Matches(string key)
     {
-        ArgumentNullException.ThrowIfNull(key);
         if (InternalKeys.IsInternal(key))
         {
             return false;

@@ -76,7 +76,6 @@ public readonly record struct ResumeToken(
     /// <summary>Parses the exact format of <see cref="ToString"/>.</summary>
     public static bool TryParse(string text, out ResumeToken token)
     {
-        ArgumentNullException.ThrowIfNull(text);
         ReadOnlySpan<char> rest = text;
         bool isReadAtValid = TryCutSuffix(ref rest, '~', out LogPosition readAt);
         bool isSnapshotValid = TryCutSuffix(ref rest, '.', out LogPosition snapshotThrough);

@@ -20,7 +20,6 @@ public sealed record EntryHead(
     /// <summary>Returns the head of an entry.</summary>
     public static EntryHead Of(Entry entry)
     {
-        ArgumentNullException.ThrowIfNull(entry);
         return new EntryHead(
             entry.Key,
             entry.Version,

@@ -38,11 +38,7 @@ public static class InternalKeys
     private const int ShortHashBytes = 16;
 
     /// <summary>Returns whether a key is internal.</summary>
-    public static bool IsInternal(string key)
-    {
-        ArgumentNullException.ThrowIfNull(key);
-        return key.Length > 0 && key[0] == '\0';
-    }
+    public static bool IsInternal(string key) => key.Length > 0 && key[0] == '\0';
 
     /// <summary>
     /// Returns the row key of an idempotency record, which has the hash of the client's idempotency key in hex.
@@ -56,7 +52,6 @@ public static class InternalKeys
     /// <param name="recordKey">The result of <see cref="IdempotencyRecord"/> for the same idempotency key.</param>
     public static string ShortIdempotencyRecord(string recordKey)
     {
-        ArgumentNullException.ThrowIfNull(recordKey);
         ReadOnlySpan<char> hexDigits = recordKey.AsSpan(RecordPrefix.Length, length: 2 * ShortHashBytes);
         byte[] shortHash = Convert.FromHexString(hexDigits);
         return ShortRecordPrefix + Base64Url.EncodeToString(shortHash);
@@ -68,7 +63,6 @@ public static class InternalKeys
     /// <summary>Returns the sequence in a row like <see cref="IdempotencyExpiredThrough"/>; 0 if malformed.</summary>
     public static long ReadSequence(Entry row)
     {
-        ArgumentNullException.ThrowIfNull(row);
         if (!Utf8Parser.TryParse(row.Value, out long sequence, out int bytesRead))
         {
             return 0;
@@ -105,7 +99,6 @@ public static class InternalKeys
     /// <summary>Returns the arguments of <see cref="DueRow"/>.</summary>
     public static (string TreeId, string Work) ReadDueRow(string key)
     {
-        ArgumentNullException.ThrowIfNull(key);
         int slash = key.IndexOf('/', StringComparison.Ordinal);
         return (key[DueRowPrefix.Length..slash], key[(slash + 1)..]);
     }

@@ -79,7 +79,6 @@ public sealed record Availability(
     /// <summary>Computes the availability from the latest observation.</summary>
     public static Availability Of(ClusterObservation observation)
     {
-        ArgumentNullException.ThrowIfNull(observation);
         WriteRefusal refusal = FindRefusal(observation);
         string[] inSync = FindInSync(observation);
         string? reason = refusal == WriteRefusal.None ? null : RefusalText.Of(refusal, observation);

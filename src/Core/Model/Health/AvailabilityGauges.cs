@@ -15,7 +15,6 @@ public static class AvailabilityGauges
         Func<Availability> current
     )
     {
-        ArgumentNullException.ThrowIfNull(meter);
         AddGauge("diststore.writable", "1 if writes can be acknowledged now, else 0.", Writable);
         AddGauge(
             "diststore.registry.reachable",

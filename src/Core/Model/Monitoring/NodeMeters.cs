@@ -38,11 +38,8 @@ public static class NodeMeters
     /// instruments, and the first node to stop would dispose the shared instruments. Each measurement must carry
     /// <see cref="TagOf"/> too, because the tags of a meter are not exported.
     /// </summary>
-    public static Meter CreateFor(this IMeterFactory factory, string node, string name)
-    {
-        ArgumentNullException.ThrowIfNull(factory);
-        return factory.Create(new MeterOptions(name) { Tags = [TagOf(node)] });
-    }
+    public static Meter CreateFor(this IMeterFactory factory, string node, string name) =>
+        factory.Create(new MeterOptions(name) { Tags = [TagOf(node)] });
 
     /// <summary>Returns the tag that identifies a node's measurements.</summary>
     public static KeyValuePair<string, object?> TagOf(string node) => new("node", node);

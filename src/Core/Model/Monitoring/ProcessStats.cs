@@ -58,6 +58,25 @@ public sealed record ProcessStats(
     /// <summary>The maximum sum of the keys' lengths, in characters. Further keys are left out.</summary>
     public const int MaxKeyCharacters = 128 * 1024;
 
+    /// <summary>Returns the most read keys, up to <see cref="MaxKeys"/> and <see cref="MaxKeyCharacters"/>.</summary>
+    public static KeyStats[] MostRead(IEnumerable<KeyStats> keys)
+    {
+        var top = new List<KeyStats>();
+        int characters = 0;
+        foreach (KeyStats key in keys.OrderByDescending(static key => key.Reads).Take(MaxKeys))
+        {
+            characters += key.Key.Length;
+            if (characters > MaxKeyCharacters)
+            {
+                break;
+            }
+
+            top.Add(key);
+        }
+
+        return [.. top];
+    }
+
     /// <summary>Returns the statistics of a process without any requests.</summary>
     public static ProcessStats None(string name) =>
         new(name, Rates: default, ReadSeconds: null, WriteSeconds: null, Connections: 0, KeyReads: 0, Keys: []);

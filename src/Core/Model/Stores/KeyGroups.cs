@@ -25,7 +25,6 @@ public static class KeyGroups
     /// <summary>Returns the group of a key, or -1 if it is in none.</summary>
     public static int Of(string key)
     {
-        ArgumentNullException.ThrowIfNull(key);
         if (!key.StartsWith(Reserved, StringComparison.Ordinal))
         {
             return 0;

@@ -80,7 +80,6 @@ public sealed record QuarantinedStore(
         StoreState state
     )
     {
-        ArgumentNullException.ThrowIfNull(state);
         return new QuarantinedStore(
             Name: "",
             reason,

@@ -159,7 +159,6 @@ public sealed record StoreState(
     /// </summary>
     public AppendStatus EvaluateAppend(long epoch, Batch batch)
     {
-        ArgumentNullException.ThrowIfNull(batch);
         if (epoch < HighestEpoch)
         {
             return AppendStatus.StaleEpoch;
@@ -177,11 +176,8 @@ public sealed record StoreState(
     /// Returns the state after an append. <see cref="EvaluateAppend"/> must have accepted the batch. If the batch is in
     /// the log already, returns this same instance.
     /// </summary>
-    public StoreState WithAppended(Batch batch)
-    {
-        ArgumentNullException.ThrowIfNull(batch);
-        return batch.Before == Last ? this with { Pending = Pending.Add(batch) } : this;
-    }
+    public StoreState WithAppended(Batch batch) =>
+        batch.Before == Last ? this with { Pending = Pending.Add(batch) } : this;
 
     /// <summary>
     /// Drops pending batches that the primary's log lacks; <see langword="null"/> if the epoch is too low.
@@ -191,7 +187,6 @@ public sealed record StoreState(
     /// <param name="end">The end of the primary's log.</param>
     public StoreState? AlignedTo(long epoch, EpochHistory epochs, LogPosition end)
     {
-        ArgumentNullException.ThrowIfNull(epochs);
         if (epoch < HighestEpoch)
         {
             return null;
@@ -276,8 +271,6 @@ public sealed record StoreState(
     /// </param>
     public StoreState WithView(MasterView view, bool asPrimary, Func<LogPosition> findHighestVersion)
     {
-        ArgumentNullException.ThrowIfNull(view);
-        ArgumentNullException.ThrowIfNull(findHighestVersion);
         StoreState next = this;
         if (asPrimary && view.Epoch >= HighestEpoch && view.History != History)
         {
@@ -360,7 +353,6 @@ public sealed record StoreState(
     /// </summary>
     public PageDecision EvaluatePage(long epoch, string? after, KeyPage page)
     {
-        ArgumentNullException.ThrowIfNull(page);
         if (epoch < HighestEpoch || IsFullySynced)
         {
             return new PageDecision(IsAccepted: false, this);
@@ -390,7 +382,6 @@ public sealed record StoreState(
     /// <summary>Returns the state after a page of a full sync was written.</summary>
     public StoreState AfterPage(string? after, KeyPage page)
     {
-        ArgumentNullException.ThrowIfNull(page);
         long firstSequence = after is null ? page.Applied.Sequence : Cursor!.FirstSequence;
         // With the last page, this store lacks the same tombstones as the primary, so it takes over the primary's
         // CompactedThrough.
@@ -405,7 +396,6 @@ public sealed record StoreState(
     /// </summary>
     public StoreState? AfterChanges(long epoch, ChangePage page)
     {
-        ArgumentNullException.ThrowIfNull(page);
         if (epoch < HighestEpoch)
         {
             return null;
@@ -496,7 +486,6 @@ public sealed record StoreState(
     /// <param name="highestVersion">The highest version in the store.</param>
     public StoreState StartHistory(MasterView view, LogPosition highestVersion)
     {
-        ArgumentNullException.ThrowIfNull(view);
         StoreState started = this with
         {
             History = view.History,
@@ -584,7 +573,6 @@ public sealed record StoreState(
     /// </param>
     public RepairedStore Repaired(Guid id, Guid newId, StoreState built, bool isLogIntact, bool isIndexIntact)
     {
-        ArgumentNullException.ThrowIfNull(built);
         bool isComplete =
             isLogIntact
             && IsFullySynced

@@ -104,8 +104,6 @@ public sealed record MasterView(
     /// </summary>
     public bool ConflictsWith(MasterView otherView, MasterId master)
     {
-        ArgumentNullException.ThrowIfNull(otherView);
-        ArgumentNullException.ThrowIfNull(master);
         return History != otherView.History
             && !otherView.IsForced
             && ClusterIdentity == otherView.ClusterIdentity
@@ -177,7 +175,6 @@ public sealed record Maintenance(
     /// <summary>Returns the list with only the items that match.</summary>
     public static Maintenance? Where(Maintenance? list, Func<Maintenance, bool> matches)
     {
-        ArgumentNullException.ThrowIfNull(matches);
         Maintenance? filtered = null;
         foreach (Maintenance item in All(list).Where(matches).Reverse())
         {

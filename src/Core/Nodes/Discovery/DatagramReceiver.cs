@@ -61,8 +61,8 @@ internal sealed class DatagramReceiver(
         );
     }
 
-    private Task<bool> HandleOnSchedulerAsync(string sender, Datagram datagram) =>
-        context.OnSchedulerAsync(() =>
+    private Task HandleOnSchedulerAsync(string sender, Datagram datagram) =>
+        context.RunOnSchedulerAsync(() =>
         {
             if (datagram.Type == DatagramType.Invalidation)
             {
@@ -72,8 +72,6 @@ internal sealed class DatagramReceiver(
             {
                 queries.OnResponse(sender, datagram.Type, datagram.RequestId);
             }
-
-            return Task.FromResult(true);
         });
 
     private void OnInvalidation(Datagram invalidation)

@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Replication.Primary;
 
 namespace Diststore.Core.Nodes.Discovery;
@@ -13,7 +14,7 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
     private readonly Queue<string> _holders = new();
     private readonly List<string> _localHolders = [];
     private readonly HashSet<string> _nodesLackingLocalKey = new(StringComparer.Ordinal);
-    private TaskCompletionSource? _nextResponse;
+    private readonly AsyncCondition _responded = new();
     private long _sentAt = sentAt;
 
     public ulong Id => id;
@@ -89,31 +90,12 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
     public bool LacksLocalKey(string node) => _nodesLackingLocalKey.Contains(node);
 
     /// <summary>Waits for a response. Returns false if the query was last sent longer ago than the timeout.</summary>
-    public async Task<bool> WaitAsync(TimeSpan timeout, TimeProvider time, CancellationToken cancellationToken)
-    {
-        TimeSpan remaining = timeout - time.GetElapsedTime(_sentAt);
-        if (remaining <= TimeSpan.Zero)
-        {
-            return false;
-        }
-
-        _nextResponse ??= new TaskCompletionSource();
-        try
-        {
-            await _nextResponse.Task.WaitAsync(remaining, time, cancellationToken);
-            return true;
-        }
-        catch (TimeoutException)
-        {
-            return false;
-        }
-    }
+    public Task<bool> WaitAsync(TimeSpan timeout, TimeProvider time, CancellationToken cancellationToken) =>
+        _responded.WaitAsync(timeout - time.GetElapsedTime(_sentAt), time, cancellationToken);
 
     private void MarkAnsweredAndWakeReader()
     {
         IsAnswered = true;
-        TaskCompletionSource? nextResponse = _nextResponse;
-        _nextResponse = null;
-        nextResponse?.SetResult();
+        _responded.NotifyAll();
     }
 }

@@ -56,7 +56,6 @@ internal sealed class ReadDispatcher(
     /// <summary>Reads many keys for a client of this node.</summary>
     public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(query);
         if (query.Options.IsStrong && query.Keys.Length > 0)
         {
             if (TryReadUnderLease(query.Keys) is { } entries)
@@ -75,7 +74,6 @@ internal sealed class ReadDispatcher(
     /// <inheritdoc cref="Node.GetManyAsync"/>
     public async ValueTask<ReadResult[]> GetManyForGatewayAsync(MultiGetRequest query)
     {
-        ArgumentNullException.ThrowIfNull(query);
         query = query with { Options = query.Options with { IncludesOrigin = true } };
         ReadResult[] results = await GetManyAsync(query, BatchLimits.MaxResponseBytes, CancellationToken.None);
         int count = MultiGetResult.CountThatFit(
@@ -88,7 +86,6 @@ internal sealed class ReadDispatcher(
     /// <inheritdoc cref="Node.FindManyLocallyAsync"/>
     public async ValueTask<ReadResult?[]> FindManyLocallyAsync(IReadOnlyList<string> keys, long maxBytes)
     {
-        ArgumentNullException.ThrowIfNull(keys);
         IReadOnlyList<LookupResult> found = await localLookup.FindManyAsync(keys, maxBytes);
         var hits = new ReadResult?[keys.Count];
         for (int i = 0; i < found.Count; i++)

@@ -49,7 +49,6 @@ public static class ClusterKey
     /// </summary>
     public static bool TryParse(string value, out IReadOnlyList<string> keys)
     {
-        ArgumentNullException.ThrowIfNull(value);
         keys = value.Split(',', StringSplitOptions.TrimEntries);
         return keys.Count <= MaxKeys && keys.All(static key => key.Length >= MinCharacters && !IsGatewayKey(key));
     }
@@ -62,7 +61,6 @@ public static class ClusterKey
     /// <param name="name">The gateway's name. It is needed only to derive the gateway's key from a cluster key.</param>
     public static PeerIdentity? ParseGatewaySetting(string value, string name)
     {
-        ArgumentNullException.ThrowIfNull(value);
         if (TryParse(value, out IReadOnlyList<string> keys))
         {
             return IdentityOf(keys[0], PeerRole.Gateway, name);
@@ -76,11 +74,8 @@ public static class ClusterKey
     }
 
     /// <summary>Returns the text with which a gateway of that name is configured.</summary>
-    public static string GatewayKey(IReadOnlyList<string> clusterKeys, string name)
-    {
-        ArgumentNullException.ThrowIfNull(clusterKeys);
-        return string.Join(',', clusterKeys.Select(clusterKey => FormatGatewayKey(clusterKey, name)));
-    }
+    public static string GatewayKey(IReadOnlyList<string> clusterKeys, string name) =>
+        string.Join(',', clusterKeys.Select(clusterKey => FormatGatewayKey(clusterKey, name)));
 
     /// <summary>Returns whether the text is a gateway's key.</summary>
     public static bool IsGatewayKey(string value) =>

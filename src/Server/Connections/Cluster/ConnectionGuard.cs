@@ -11,7 +11,18 @@ namespace Diststore.Server.Connections.Cluster;
 /// other byte is read. Logs the same problem of the same address at most once a minute, and at most five different
 /// problems of an address per minute. Thread-safe.
 /// </summary>
-public sealed partial class ConnectionGuard
+/// <param name="clusterId">The name of the cluster.</param>
+/// <param name="time">The clock.</param>
+/// <param name="logger">The log for failures.</param>
+/// <param name="meter">Counts refused connections; optional.</param>
+/// <param name="events">Records refused connections; optional.</param>
+public sealed partial class ConnectionGuard(
+    string clusterId,
+    TimeProvider time,
+    ILogger<ConnectionGuard> logger,
+    Meter? meter = null,
+    EventRecorder? events = null
+)
 {
     /// <summary>The name of the meter.</summary>
     public const string MeterName = "Diststore.Connections";
@@ -31,40 +42,15 @@ public sealed partial class ConnectionGuard
     private const int MaxLinesPerAddress = 5; // otherwise a peer could fill the log by varying a problem's text
     private static readonly TimeSpan LogPeriod = TimeSpan.FromMinutes(1);
 
-    private readonly string _clusterId;
-    private readonly TimeProvider _time;
-    private readonly ILogger<ConnectionGuard> _logger;
-    private readonly Counter<long>? _refusedCounter;
-    private readonly EventRecorder? _events;
+    private readonly Counter<long>? _refusedCounter = meter?.CreateCounter<long>(
+        "diststore.connections.refused",
+        description: "Connections without a valid handshake."
+    );
     private readonly Lock _lock = new();
     private readonly List<OpeningConnection> _pending = []; // clients in a handshake, oldest first; guarded by _lock
 
     // The timestamp at which each problem was logged. Guarded by _lock.
     private readonly Dictionary<PeerProblem, long> _logged = [];
-
-    /// <summary>Creates a guard for one process or node.</summary>
-    /// <param name="clusterId">The name of the cluster.</param>
-    /// <param name="time">The clock.</param>
-    /// <param name="logger">The log for failures.</param>
-    /// <param name="meter">Counts refused connections; optional.</param>
-    /// <param name="events">Records refused connections; optional.</param>
-    public ConnectionGuard(
-        string clusterId,
-        TimeProvider time,
-        ILogger<ConnectionGuard> logger,
-        Meter? meter = null,
-        EventRecorder? events = null
-    )
-    {
-        _clusterId = clusterId;
-        _time = time;
-        _logger = logger;
-        _events = events;
-        _refusedCounter = meter?.CreateCounter<long>(
-            "diststore.connections.refused",
-            description: "Connections without a valid handshake."
-        );
-    }
 
     /// <summary>Requires TLS and the handshake from clients that connect to a port.</summary>
     /// <remarks>
@@ -73,7 +59,6 @@ public sealed partial class ConnectionGuard
     /// </remarks>
     public void Accept(IConnectionBuilder builder, ClusterPort port, IReadOnlyList<string> clusterKeys)
     {
-        ArgumentNullException.ThrowIfNull(builder);
         builder.Use(next =>
             async connection =>
             {
@@ -85,7 +70,7 @@ public sealed partial class ConnectionGuard
                     if (TryMarkLogged(address, problem))
                     {
                         LogRefused(address, port, problem);
-                        _events?.ConnectionRefused(address, problem);
+                        events?.ConnectionRefused(address, problem);
                     }
 
                     connection.Abort(new ConnectionAbortedException(problem));
@@ -101,7 +86,7 @@ public sealed partial class ConnectionGuard
                     connection.Transport,
                     port,
                     clusterKeys,
-                    Handshake.TranscriptEnd(_clusterId, ClusterTls.OwnHash),
+                    Handshake.TranscriptEnd(clusterId, ClusterTls.OwnHash),
                     opening.Timeout
                 );
                 Complete(opening);
@@ -113,7 +98,6 @@ public sealed partial class ConnectionGuard
     /// <summary>Uses TLS and sends the handshake when this process connects to a port.</summary>
     public void Connect(IConnectionBuilder builder, ClusterPort port, PeerIdentity identity)
     {
-        ArgumentNullException.ThrowIfNull(builder);
         builder.Use(next =>
             async connection =>
             {
@@ -135,7 +119,7 @@ public sealed partial class ConnectionGuard
             async connection =>
             {
                 OpeningConnection opening = OpeningConnection.Of(connection);
-                byte[] transcriptEnd = Handshake.TranscriptEnd(_clusterId, ClusterTls.ServerHash(connection));
+                byte[] transcriptEnd = Handshake.TranscriptEnd(clusterId, ClusterTls.ServerHash(connection));
                 await Handshake.ConnectAsync(connection.Transport, port, identity, transcriptEnd, opening.Timeout);
                 Complete(opening);
                 await next(connection);
@@ -150,7 +134,7 @@ public sealed partial class ConnectionGuard
         Action<OpeningConnection>? onOpening
     )
     {
-        using var opening = new OpeningConnection(connection, Timeout, _time);
+        using var opening = new OpeningConnection(connection, Timeout, time);
         onOpening?.Invoke(opening);
         try
         {
@@ -231,7 +215,7 @@ public sealed partial class ConnectionGuard
         {
             foreach ((PeerProblem logged, long loggedAt) in _logged)
             {
-                if (_time.GetElapsedTime(loggedAt) >= LogPeriod)
+                if (time.GetElapsedTime(loggedAt) >= LogPeriod)
                 {
                     _logged.Remove(logged);
                 }
@@ -243,7 +227,7 @@ public sealed partial class ConnectionGuard
                 return false;
             }
 
-            return _logged.TryAdd(new PeerProblem(address, problem), _time.GetTimestamp());
+            return _logged.TryAdd(new PeerProblem(address, problem), time.GetTimestamp());
         }
     }
 

@@ -17,7 +17,6 @@ public static class TlsHandshakes
     /// <param name="onRefused">Receives the reason if the client is refused.</param>
     public static SslServerAuthenticationOptions ForServer(this CertificateFiles files, Action<string> onRefused)
     {
-        ArgumentNullException.ThrowIfNull(files);
         return new SslServerAuthenticationOptions
         {
             ServerCertificateContext = files.Current,

@@ -16,9 +16,7 @@ internal sealed class FeedPage
     // A page can be formatted twice: as server-sent events, and as lines of JSON.
     private const int FormatCount = 2;
 
-    private readonly Lock _gate = new();
-    private TaskCompletionSource<FormattedPage>? _asServerSentEvents; // guarded by _gate
-    private TaskCompletionSource<FormattedPage>? _asJsonLines; // guarded by _gate
+    private readonly Dictionary<ChangeFormat, Task<FormattedPage>> _formatted = []; // also serves as the lock
 
     /// <summary>Creates a page.</summary>
     public FeedPage(FeedPoint from, ChangesResult result, long readStartedAt)
@@ -69,24 +67,15 @@ internal sealed class FeedPage
     public Task<FormattedPage> FormatAsync(ChangeFormat format)
     {
         TaskCompletionSource<FormattedPage> formatted;
-        lock (_gate)
+        lock (_formatted)
         {
-            bool isEvents = format == ChangeFormat.Events;
-            TaskCompletionSource<FormattedPage>? earlier = isEvents ? _asServerSentEvents : _asJsonLines;
-            if (earlier is not null)
+            if (_formatted.TryGetValue(format, out Task<FormattedPage>? earlier))
             {
-                return earlier.Task;
+                return earlier;
             }
 
             formatted = new TaskCompletionSource<FormattedPage>(TaskCreationOptions.RunContinuationsAsynchronously);
-            if (isEvents)
-            {
-                _asServerSentEvents = formatted;
-            }
-            else
-            {
-                _asJsonLines = formatted;
-            }
+            _formatted[format] = formatted.Task;
         }
 
         try

@@ -18,7 +18,7 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
     {
         if (!target.HasNoParameters(out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         return BackUpAsync(context);

@@ -38,7 +38,7 @@ internal sealed partial class ChangeRoutes(
         Span<string?> parameters = [null, null, null, null, null];
         if (!target.TryGetParameters(["since", "live", "prefix", "key", "values"], parameters, out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         string? sinceText = parameters[0];
@@ -51,12 +51,12 @@ internal sealed partial class ChangeRoutes(
             || !TryGetFilter(prefix, key, values, out ChangeFilter filter, out problem)
         )
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         if (live is not (null or "true" or "false"))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest("the parameter live takes true or false"));
+            return Problems.WriteBadRequestAsync(context, "the parameter live takes true or false");
         }
 
         if (NarrowToTokenPrefix(context, ref filter) is { } denied)

@@ -13,19 +13,12 @@ internal sealed class EventRoutes(IClusterEvents events)
 
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
-        Span<string?> parameters = [null];
         if (
-            !target.TryGetParameters(["limit"], parameters, out string? problem)
-            || !LimitParameter.TryParse(
-                parameters[0],
-                DefaultLimit,
-                IClusterEvents.MaxEvents,
-                out int limit,
-                out problem
-            )
+            !target.TryGetParameter("limit", out string? limitText, out string? problem)
+            || !LimitParameter.TryParse(limitText, DefaultLimit, IClusterEvents.MaxEvents, out int limit, out problem)
         )
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         return ShowAsync(context, limit);

@@ -29,7 +29,7 @@ internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
             || !ConditionalHeaders.TryRead(request.Headers, out Condition? condition, out problem)
         )
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         if (condition is not null)

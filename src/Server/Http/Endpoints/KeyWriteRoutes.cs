@@ -29,7 +29,7 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
             || !IdempotencyKeys.TryRead(request.Headers, out string? idempotencyKey, out problem)
         )
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         write = write with { Condition = condition };

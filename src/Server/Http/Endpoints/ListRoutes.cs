@@ -26,7 +26,7 @@ internal sealed class ListRoutes(IDiststore diststore)
         Span<string?> parameters = [null, null, null, null, null, null];
         if (!target.TryGetParameters(names, parameters, out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         string prefix = parameters[0] ?? "";
@@ -48,7 +48,7 @@ internal sealed class ListRoutes(IDiststore diststore)
             || !TryGetLimit(limitText, fields, out int limit, out problem)
         )
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         if (RequestAccess.NarrowToTokenPrefix(context, ref prefix) is { } denied)

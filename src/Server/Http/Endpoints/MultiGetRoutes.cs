@@ -48,7 +48,7 @@ internal sealed class MultiGetRoutes(
             )
         )
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         return ParseAndReadAsync(context, readOptions);

@@ -46,13 +46,12 @@ internal sealed class NodeKeyRoutes(
 
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
-        Span<string?> parameters = [null];
-        if (!target.TryGetParameters(["node"], parameters, out string? problem))
+        if (!target.TryGetParameter("node", out string? node, out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
-        return ServeWithinLimitAsync(context, node: parameters[0]);
+        return ServeWithinLimitAsync(context, node);
     }
 
     private async Task ServeWithinLimitAsync(HttpContext context, string? node)

@@ -42,7 +42,7 @@ internal sealed class PlainRoutes(
             )
         )
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         return _responses.WriteAsync(context, diststore.GetAsync(key, readOptions));
@@ -53,7 +53,7 @@ internal sealed class PlainRoutes(
     {
         if (!TryGetKeyAndNode(target, out string key, out string? node, out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         return _responses.WriteAsync(context, nodes.GetLocalAsync(node, key));
@@ -68,7 +68,7 @@ internal sealed class PlainRoutes(
             || !IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)
         )
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         return StoreBodyAsync(context, key, isLocalOnly: false, node: null, idempotencyKey);
@@ -79,7 +79,7 @@ internal sealed class PlainRoutes(
     {
         if (!TryGetKeyAndNode(target, out string key, out string? node, out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         return StoreBodyAsync(context, key, isLocalOnly: true, node, idempotencyKey: null);
@@ -93,7 +93,7 @@ internal sealed class PlainRoutes(
             || !IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)
         )
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         return StoreFormAsync(context, isLocalOnly: false, node: null, idempotencyKey);
@@ -102,13 +102,12 @@ internal sealed class PlainRoutes(
     /// <summary>Handles <c>POST /local</c> with a form.</summary>
     public Task PostLocalFormAsync(HttpContext context, RequestTarget target)
     {
-        Span<string?> parameters = [null];
-        if (!target.TryGetParameters(["node"], parameters, out string? problem))
+        if (!target.TryGetParameter("node", out string? node, out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
-        return StoreFormAsync(context, isLocalOnly: true, node: parameters[0], idempotencyKey: null);
+        return StoreFormAsync(context, isLocalOnly: true, node, idempotencyKey: null);
     }
 
     /// <summary>Handles <c>DELETE /local/{key}</c>.</summary>
@@ -116,7 +115,7 @@ internal sealed class PlainRoutes(
     {
         if (!TryGetKeyAndNode(target, out string key, out string? node, out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         if (RequestBody.ProblemWithCondition(context.Request.Headers) is { } error)
@@ -134,11 +133,8 @@ internal sealed class PlainRoutes(
         [NotNullWhen(false)] out string? problem
     )
     {
-        Span<string?> parameters = [null];
-        bool isValid =
-            target.TryGetKey(out key, out problem) && target.TryGetParameters(["node"], parameters, out problem);
-        node = parameters[0];
-        return isValid;
+        node = null;
+        return target.TryGetKey(out key, out problem) && target.TryGetParameter("node", out node, out problem);
     }
 
     private async Task DeleteLocalAsync(HttpContext context, string key, string? node)

@@ -27,7 +27,7 @@ internal sealed class PrefixDeleteRoutes(IDiststore diststore)
             || !TryRead(parameters[0], parameters[1], parameters[2], out PrefixDelete? delete, out problem)
         )
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         if (RequestAccess.ProblemWithDeletion(context, delete.Prefix) is { } denied)

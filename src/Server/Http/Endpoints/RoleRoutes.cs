@@ -21,13 +21,10 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
 
     public Task StepDownAsync(HttpContext context, RequestTarget target)
     {
-        Span<string?> parameters = [null];
-        if (!target.TryGetParameters(["node"], parameters, out string? problem))
+        if (!target.TryGetParameter("node", out string? node, out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
-
-        string? node = parameters[0];
         ValueTask<RoleResult> change = nodes.StepDownAsync(node, context.RequestAborted);
         return RespondAsync(context, change, OperatorAction.StepDown, node);
     }
@@ -37,22 +34,19 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
         Span<string?> parameters = [null, null];
         if (!target.TryGetParameters(["node", "for"], parameters, out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         string? node = parameters[0];
         if (string.IsNullOrEmpty(node))
         {
-            return Problems.WriteAsync(
-                context,
-                ApiProblem.BadRequest("the parameter node is missing: the master to maintain")
-            );
+            return Problems.WriteBadRequestAsync(context, "the parameter node is missing: the master to maintain");
         }
 
         bool isNumber = int.TryParse(parameters[1], NumberStyles.None, CultureInfo.InvariantCulture, out int seconds);
         if (!isNumber || seconds > MasterRegistry.MaxMaintenance.TotalSeconds)
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(InvalidDurationMessage));
+            return Problems.WriteBadRequestAsync(context, InvalidDurationMessage);
         }
 
         var duration = TimeSpan.FromSeconds(seconds);
@@ -65,21 +59,21 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
         Span<string?> parameters = [null, null];
         if (!target.TryGetParameters(["node", "accept-data-loss"], parameters, out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         string? node = parameters[0];
         if (string.IsNullOrEmpty(node))
         {
-            return Problems.WriteAsync(
+            return Problems.WriteBadRequestAsync(
                 context,
-                ApiProblem.BadRequest("the parameter node is missing: the node that becomes the primary")
+                "the parameter node is missing: the node that becomes the primary"
             );
         }
 
         if (parameters[1] is not (null or "yes"))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest("the parameter accept-data-loss takes yes"));
+            return Problems.WriteBadRequestAsync(context, "the parameter accept-data-loss takes yes");
         }
 
         bool acceptsDataLoss = parameters[1] is "yes";

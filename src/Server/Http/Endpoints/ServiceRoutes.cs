@@ -37,7 +37,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
     {
         if (!target.HasNoParameters(out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         if (context.Request.Headers.CacheControl == "max-age=1")
@@ -56,7 +56,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
     {
         if (!target.HasNoParameters(out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         var principal = TokenPrincipal.Of(context);

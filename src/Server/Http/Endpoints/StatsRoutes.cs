@@ -15,17 +15,11 @@ internal sealed class StatsRoutes(IClusterStats cluster)
 
     private readonly SharedBody<ClusterStats> _statsBody = new(StatsToJson);
 
-    private static readonly ApiProblem NoNodeResponds = new(
-        StatusCodes.Status503ServiceUnavailable,
-        ProblemType.ReadUnavailable,
-        "no node responds"
-    );
-
     public Task ShowStatsAsync(HttpContext context, RequestTarget target)
     {
         if (!target.HasNoParameters(out string? problem))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         return ShowStatsAsync(context);
@@ -33,13 +27,12 @@ internal sealed class StatsRoutes(IClusterStats cluster)
 
     public Task ShowHotKeysAsync(HttpContext context, RequestTarget target)
     {
-        Span<string?> values = [null];
         if (
-            !target.TryGetParameters(["limit"], values, out string? problem)
-            || !LimitParameter.TryParse(values[0], DefaultLimit, HotKeys.MaxKeys, out int limit, out problem)
+            !target.TryGetParameter("limit", out string? limitText, out string? problem)
+            || !LimitParameter.TryParse(limitText, DefaultLimit, HotKeys.MaxKeys, out int limit, out problem)
         )
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         return ShowHotKeysAsync(context, limit);
@@ -110,7 +103,7 @@ internal sealed class StatsRoutes(IClusterStats cluster)
         // The name of the node that collected the stats is empty if no node has answered.
         if (node.Length == 0)
         {
-            return Problems.WriteAsync(context, NoNodeResponds);
+            return ResponseWriter.WriteUnavailableAsync(context, ProblemType.ReadUnavailable, "no node responds");
         }
 
         return ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, createBody(), node, ignoresMemoryLimit: true);

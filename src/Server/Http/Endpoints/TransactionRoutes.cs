@@ -21,7 +21,7 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
             || !IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)
         )
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+            return Problems.WriteBadRequestAsync(context, problem);
         }
 
         return ExecuteAsync(context, idempotencyKey);

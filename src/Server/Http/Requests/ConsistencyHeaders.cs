@@ -37,10 +37,9 @@ internal static class ConsistencyHeaders
         [NotNullWhen(false)] out string? problem
     )
     {
-        Span<string?> consistency = [null];
         options = default;
-        return target.TryGetParameters([Consistency], consistency, out problem)
-            && TryRead(headers, consistency[0], scope, out options, out problem);
+        return target.TryGetParameter(Consistency, out string? consistency, out problem)
+            && TryRead(headers, consistency, scope, out options, out problem);
     }
 
     /// <summary>Parses the headers and the value of the parameter <c>consistency</c>.</summary>

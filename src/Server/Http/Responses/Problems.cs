@@ -12,6 +12,10 @@ namespace Diststore.Server.Http.Responses;
 /// <summary>Writes errors: problem details in JSON (RFC 9457) on <c>/v1</c>, otherwise one line of text.</summary>
 internal static class Problems
 {
+    /// <summary>Responds with 400 and an explanation.</summary>
+    public static Task WriteBadRequestAsync(HttpContext context, string detail) =>
+        WriteAsync(context, ApiProblem.BadRequest(detail));
+
     /// <summary>Writes an error. Aborts the connection if a response has already started.</summary>
     public static Task WriteAsync(HttpContext context, ApiProblem error)
     {

@@ -41,9 +41,7 @@ internal static class ResponseWriter
         Func<HttpContext, WriteResult, Task> writeSuccess
     )
     {
-        if (
-            result.Outcome is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done
-        )
+        if (result.IsAcknowledged)
         {
             SetWriteHeaders(context, result);
             return writeSuccess(context, result);

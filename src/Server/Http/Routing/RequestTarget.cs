@@ -174,6 +174,15 @@ internal readonly struct RequestTarget
         return problem is null;
     }
 
+    /// <summary>Like <see cref="TryGetParameters"/>, for a route with one parameter.</summary>
+    public bool TryGetParameter(string name, out string? value, [NotNullWhen(false)] out string? problem)
+    {
+        Span<string?> values = [null];
+        bool isValid = TryGetParameters([name], values, out problem);
+        value = values[0];
+        return isValid;
+    }
+
     /// <summary>Checks that the query has no parameters.</summary>
     public bool HasNoParameters([NotNullWhen(false)] out string? problem)
     {
