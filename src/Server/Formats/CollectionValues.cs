@@ -16,6 +16,7 @@ internal enum ValueKind
     List,
     Set,
     SortedSet,
+    Stream,
 }
 
 /// <summary>The format of the values that are no strings (<c>docs/formats.md</c>).</summary>
@@ -30,7 +31,7 @@ internal static class CollectionValues
     private const ulong SignBit = 1UL << 63;
 
     // In the order of ValueKind.
-    private static readonly string[] Names = ["string", "hash", "list", "set", "zset"];
+    private static readonly string[] Names = ["string", "hash", "list", "set", "zset", "stream"];
     private static readonly string[] MediaTypes = Array.ConvertAll(Names, static name => PagedValues.Prefix + name);
 
     /// <summary>Returns the type of a value with this media type.</summary>
@@ -56,10 +57,8 @@ internal static class CollectionValues
     /// <summary>Returns the media type of a collection that is not paged.</summary>
     public static string MediaTypeOf(ValueKind kind) => MediaTypes[(int)kind];
 
-    /// <summary>
-    /// Returns the number of trees of a collection. A sorted set has a second one, from member to score.
-    /// </summary>
-    public static int TreeCountOf(ValueKind kind) => kind == ValueKind.SortedSet ? 2 : 1;
+    /// <summary>Returns the number of trees of a collection.</summary>
+    public static int TreeCountOf(ValueKind kind) => kind is ValueKind.SortedSet or ValueKind.Stream ? 2 : 1;
 
     /// <summary>Reads the trees of a collection that is not paged. Returns null if the value is malformed.</summary>
     public static TopPage[]? ReadTrees(ValueKind kind, byte[] value)
@@ -78,8 +77,9 @@ internal static class CollectionValues
             return null;
         }
 
-        bool areLeaves = Array.TrueForAll(trees, static tree => tree.Page.IsLeaf && tree.Page.Count > 0);
-        if (!reader.IsAtEnd || !areLeaves)
+        // A stream can be without entries, but not without its state.
+        bool isEmpty = trees[^1].Page.Count == 0 || (trees[0].Page.Count == 0 && kind != ValueKind.Stream);
+        if (!reader.IsAtEnd || isEmpty || !Array.TrueForAll(trees, static tree => tree.Page.IsLeaf))
         {
             return null;
         }
@@ -127,7 +127,15 @@ internal static class CollectionValues
         else
         {
             json.WriteStartObject();
-            items.ForEach(item => WritePair(json, kind, item));
+            try
+            {
+                items.ForEach(item => WritePair(json, kind, item));
+            }
+            catch (FormatException)
+            {
+                return null;
+            }
+
             json.WriteEndObject();
         }
 
@@ -143,11 +151,21 @@ internal static class CollectionValues
         {
             ValueKind.List => 0,
             ValueKind.SortedSet => ScoreBytes,
+            ValueKind.Stream => StreamIds.Bytes,
             _ => HashBytes,
         };
 
     private static void WritePair(Utf8JsonWriter json, ValueKind kind, Item item)
     {
+        if (kind == ValueKind.Stream)
+        {
+            StreamRow entry = StreamRow.Read(item.Key, item.Value);
+            json.WriteStartArray(entry.Id.ToText());
+            entry.Parts.ForEach(part => WriteBytes(json, part));
+            json.WriteEndArray();
+            return;
+        }
+
         json.WritePropertyName(Encoding.UTF8.GetString(item.Key.Span[PrefixBytesOf(kind)..]));
         if (kind == ValueKind.Hash)
         {

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
+using System.Text.RegularExpressions;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Redis.Commands;
@@ -60,6 +61,45 @@ public sealed class ComparisonTests
         Assert.All(CrossingKeys, key =>
             Assert.InRange(crossings.CountOf(key), count / MaxCommandsPerCrossing, int.MaxValue)
         );
+    }
+
+    [SkippableTheory]
+    [InlineData(2, 64)]
+    [InlineData(3, 4096)]
+    public async Task Random_commands_for_streams_get_the_replies_of_Redis(int protocol, int pageBytes)
+    {
+        const int Count = 4000;
+        using RealRedis redis = await RealRedis.StartAsync();
+        await using TestServer server = await TestServer.StartAsync(pageBytes: pageBytes);
+        using Wire ours = await server.ConnectAsync(readsCopies: protocol == 3);
+        using Wire theirs = await Wire.ConnectAsync(redis.Port);
+        await Task.WhenAll(ours.AskAsync($"HELLO {protocol}"), theirs.AskAsync($"HELLO {protocol}"));
+        bool isRedis72 = (await theirs.AskAsync("INFO server")).Contains("version:7.2", StringComparison.Ordinal);
+        var source = new RandomCommands(new Random(protocol), members: 60, longShare: 0.1);
+
+        // Times and the figures of the radix tree differ, and our errors quote only a short text of a name.
+        // Redis 7.0 creates a consumer only when it gets an entry, and its lag also counts trimmed entries.
+        var differing = new Regex(
+            @"(?<=(radix-tree-\w+|idle|inactive) ):\d+|(?<=\[\d+-\d+ [^ \[]* ):\d+(?= :\d+\])|:\d{13}\b"
+                + "|(?<=group )'[^']*'"
+                + (isRedis72 ? "" : @"|(?<=(consumers|entries-read|lag) )[^ \]]+")
+        );
+        var differences = new List<string>();
+        for (int sent = 0; sent < Count && differences.Count < MaxReportedDifferences; sent += 50)
+        {
+            IEnumerable<Drawn> commands = Enumerable.Range(0, 50).SelectMany(_ => source.DrawForStreams(isRedis72));
+            string[] texts = [.. commands.Select(static command => command.Text)];
+            string[][] replies = await Task.WhenAll(theirs.SendAsync(texts), ours.SendAsync(texts));
+            foreach ((string text, string expected, string actual) in texts.Zip(replies[0], replies[1]))
+            {
+                if (expected != actual && differing.Replace(expected, "?") != differing.Replace(actual, "?"))
+                {
+                    differences.Add($"{Shorten(text)}\nRedis: {expected}\nhere:  {actual}");
+                }
+            }
+        }
+
+        Assert.True(differences.Count == 0, string.Join('\n', differences));
     }
 
     [Fact]

@@ -74,6 +74,35 @@ internal sealed class RandomCommands(Random random, int members, double longShar
         ZRANGESTORE z1 x0 E E BYLEX (REV); ZRANK x0 M
         """;
 
+    // The replies of these are the same in Redis 7.0 and 7.2.
+    private const string Streams = """
+        XADD stream NextId M V (M_V); XADD stream NextId M V; XADD stream NextId M V; XADD stream NextId M V
+        XADD stream (NOMKSTREAM) MAXLEN (=) 40|200|x|-1 NextId M V; XADD stream MINID Id NextId M V (V)
+        XADD stream Id M V; XLEN stream; XRANGE|XREVRANGE stream Bound Bound (COUNT_N); XRANGE stream - +
+        XDEL stream Id (Id); XTRIM stream MAXLEN 30|100|x (LIMIT_5); XTRIM stream MINID (=) Id; TYPE stream
+        XSETID stream LaterId (ENTRIESADDED_100000|x|-1) (MAXDELETEDID_Id)
+        XREAD (COUNT_N) STREAMS stream stream Id|$ Id|$|>; XREAD COUNT 2 STREAMS stream Id; XREAD COUNT 1 x stream
+        XGROUP CREATE stream Group Id|$|0 (MKSTREAM) (ENTRIESREAD_J); XGROUP SETID stream Group Id|$|- (ENTRIESREAD_J)
+        XGROUP CREATE stream Group $ MKSTREAM; XGROUP DELCONSUMER stream Group Consumer
+        XREADGROUP GROUP Group Consumer (COUNT_J) (NOACK) STREAMS stream >|>|>|Id|$
+        XREADGROUP GROUP Group Consumer COUNT 9 STREAMS stream stream >|0 >; XACK stream Group Id (Id)
+        XPENDING stream Group; XPENDING stream Group (IDLE_0|9999999) Bound Bound N (Consumer)
+        XCLAIM stream Group Consumer 0|0|9999999|x Id (Id) (FORCE) (JUSTID) (RETRYCOUNT_J) (LASTID_Id) (IDLE|TIME_x)
+        XAUTOCLAIM stream Group Consumer 0|0|9999999 Bound (COUNT_O) (JUSTID); XINFO STREAM|GROUPS stream
+        """;
+
+    private static readonly string[] ForStreams = FormsOf(Streams);
+
+    private static readonly string[] ForStreamsOf72 = FormsOf(
+        Streams,
+        "XINFO CONSUMERS stream Group; XINFO STREAM stream FULL (COUNT_J); XGROUP CREATECONSUMER stream Group Consumer",
+        "XSETID stream Id"
+    );
+
+    private static readonly string[] ForWholeStreams = FormsOf(
+        "XGROUP DESTROY stream Group; XTRIM stream MAXLEN 0|3; COPY t0 t1 REPLACE; RENAME t1 t0; DEL t1; SET a x"
+    );
+
     private static readonly string[] AnyPhase = FormsOf(Strings, Keys, Lists, Hashes, Sets, SortedSets);
 
     private static readonly string[] Growing = FormsOf(
@@ -90,8 +119,10 @@ internal sealed class RandomCommands(Random random, int members, double longShar
         "LTRIM l0 -3|-9 -1; HDEL h0 A; SREM s0 A; ZREM z0|x0 A; ZREMRANGEBYRANK z0|x0 1 -2"
     );
 
+    private int _streamTime = 1000;
+
     /// <summary>The forms of all commands that are drawn.</summary>
-    public static IEnumerable<string> Forms => [.. AnyPhase, .. Growing, .. Shrinking];
+    public static IEnumerable<string> Forms => [.. AnyPhase, .. ForStreams, .. Growing, .. Shrinking];
 
     /// <summary>Returns one command, a transaction, or a few commands in another database.</summary>
     /// <param name="sent">The number of commands so far. Collections grow and shrink once in 1,000 commands.</param>
@@ -123,6 +154,18 @@ internal sealed class RandomCommands(Random random, int members, double longShar
             _ => Draining,
         };
         return [Expand(Pick(dice < 25 ? ofPhase : AnyPhase))];
+    }
+
+    /// <summary>Returns one command for streams, or a transaction of them. All ids are explicit.</summary>
+    public IEnumerable<Drawn> DrawForStreams(bool isRedis72)
+    {
+        string[] forms = isRedis72 ? ForStreamsOf72 : ForStreams;
+        return random.Next(100) switch
+        {
+            < 2 => [Expand(Pick(ForWholeStreams))],
+            < 4 => [new("MULTI"), .. random.GetItems(forms, 4).Select(Expand), new("EXEC")],
+            _ => [Expand(Pick(forms))],
+        };
     }
 
     private static string[] FormsOf(params string[] texts) =>
@@ -187,8 +230,25 @@ internal sealed class RandomCommands(Random random, int members, double longShar
             // Times in seconds and in milliseconds, far away or past.
             "T" => Pick("4000000000", "4000000001", "3999999999", "1", "0", "x"),
             "U" => Fill("T") + "499",
+
+            // The key of a stream, and its groups, consumers and ids.
+            "stream" => random.Next(30) == 0 ? Pick("a", "none") : Pick("t0", "t0", "t0", "t1"),
+            "Group" => Pick("", "g", "g", "g\u00ff", MemberOf(2)),
+            "Consumer" => Pick("", "c", "c\u00ff", "\u00ff", MemberOf(2), MemberOf(3)),
+            "NextId" => Advance(random.Next(2)) + Pick("-*", "-*", "-*", "", "-1"),
+            "LaterId" => Advance(1),
+            "Id" => random.Next(30) == 0 ? Pick("x", "0", "1-", "-") : RecentTime() + Pick("", "", "-0", "-1"),
+            "Bound" => Pick("-", "+", Fill("Id"), Fill("Id"), "(" + Fill("Id")),
             _ => word,
         };
+
+    private string Advance(int milliseconds)
+    {
+        _streamTime += milliseconds;
+        return _streamTime.ToString(CultureInfo.InvariantCulture);
+    }
+
+    private string RecentTime() => Between(_streamTime - random.Next(60), _streamTime);
 
     // Long members differ only behind the part that inner pages hold.
     private string MemberOf(int number) =>
