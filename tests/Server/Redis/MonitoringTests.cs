@@ -5,7 +5,6 @@ using Diststore.Server.Access;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Tests.Http;
 using Diststore.Tests.Common;
-using Diststore.Tests.Common.Http;
 using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis;

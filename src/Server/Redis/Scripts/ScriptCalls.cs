@@ -28,6 +28,7 @@ internal sealed class ScriptCalls(Call script, bool isReadOnly, bool ignoresQuot
         ["time"] = static (_, call) => ServerCommands.WriteTime(call.Reply, call.Keys.Now),
         ["ping"] = static (_, call) => Ping(call),
         ["echo"] = static (_, call) => call.Reply.Bulk(call[1]),
+        ["wait"] = static (_, call) => call.Reply.Integer(0), // no disk has the script's writes yet
         ["select"] = static (calls, call) => calls.Select(call),
         ["keys"] = static (calls, call) => calls.Keys(call),
         ["scan"] = static (calls, call) => calls.Scan(call),
