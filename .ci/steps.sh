@@ -112,7 +112,8 @@ install ip:iproute2 iptables:iptables curl:curl strace:strace tcpdump:tcpdump fa
   /usr/lib/python3/dist-packages/redis/__init__.py:python3-redis /usr/lib/python3/dist-packages/flask_caching/__init__.py:python3-flask-caching \
   /usr/share/php/Illuminate/Cache/autoload.php:php-illuminate-cache /usr/share/php/Illuminate/Redis/autoload.php:php-illuminate-redis \
   /usr/share/php/Illuminate/Queue/autoload.php:php-illuminate-queue /usr/share/php/Illuminate/Broadcasting/autoload.php:php-illuminate-broadcasting \
-  /usr/share/php/Symfony/Component/Cache/autoload.php:php-symfony-cache
+  /usr/share/php/Symfony/Component/Cache/autoload.php:php-symfony-cache sidekiq:ruby-sidekiq \
+  /usr/lib/python3/dist-packages/celery/__init__.py:python3-celery /usr/lib/python3/dist-packages/rq/__init__.py:python3-rq
 
 # Debian's redis-py has no near cache. Only the test of that cache uses this one.
 export DISTSTORE_REDIS_PY=$results/redis-py

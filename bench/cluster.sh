@@ -98,9 +98,15 @@ build() {
 }
 
 # publish PROJECT...: publishes with machine code, as in a release. Later starts use the published program.
+# If the folder DISTSTORE_PROGRAMS has it already, below the project's path, that one is used.
 publish() {
   local project
   for project in "$@"; do
+    if [[ -z ${BENCH_SOURCE:-} && -n ${DISTSTORE_PROGRAMS:-} && -d $DISTSTORE_PROGRAMS/$project ]]; then
+      mkdir -p "$(dirname "$work/published/$project")"
+      cp -a "$DISTSTORE_PROGRAMS/$project" "$work/published/$project"
+      continue
+    fi
     dotnet publish "$(folder_of "$project")" -c Release -o "$work/published/$project" -v quiet --nologo >"$work/build.log" || { cat "$work/build.log" >&2; exit 1; }
   done
 }

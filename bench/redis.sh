@@ -8,6 +8,10 @@
 #   queues   LPUSH, RPOP and a rate limit's script, against our own SET
 #   sizes    commands on collections of KEYS elements, against the same on 1,000 elements
 #   steady   SET at full speed for some minutes
+#   jobs     jobs of BullMQ, against Valkey
+#   backlog  BRPOP from a list of KEYS jobs, against the same from 10,000
+#   wakeups  from LPUSH to a waiting BRPOP at another node, against a lone SET
+#   blocked  the processor time that 1,000 blocked workers add to an idle cluster
 #
 #   bench/redis.sh [ROUNDS [SECONDS [KEYS [MINUTES]]]]        default: 5 rounds of 3 s, a million keys, 10 minutes
 set -euo pipefail
@@ -21,11 +25,15 @@ build bench/Load
 
 # --- Servers.
 start_valkey() { # NAME ADDRESS OPTION...
+  rm -rf "${work:?}/$1" "$work/$1.log"
   mkdir "$work/$1"
   start "$1" "$peers/valkey-server" --bind "$2" --port "$free_port" --dir "$work/$1" --protected-mode no --save '' \
     --appendonly yes --appendfsync always "${@:3}"
 }
-start_peers() {
+until_logged() { # NAME TEXT
+  until grep -qs "$2" "$work/$1.log"; do alive "$1" && sleep 0.1; done
+}
+start_valkeys() {
   peers=${BENCH_PEERS:-$work/peers/bin}
   if [[ ! -x $peers/valkey-server ]]; then
     command -v micromamba >/dev/null || { say "install micromamba, or set BENCH_PEERS to a folder with Valkey and Kvrocks"; exit 1; }
@@ -33,17 +41,35 @@ start_peers() {
   fi
   start_valkey valkey 127.1.5.1 --repl-diskless-sync-delay 0
   start_valkey replica 127.1.5.2 --replicaof 127.1.5.1 "$free_port"
-  start kvrocks "$peers/kvrocks" --bind 127.1.5.3 --port "$free_port" --dir "$work/kvrocks" --rocksdb.write_options.sync yes
+  until_logged replica 'Finished with success'
 }
-selected() { [[ " ${BENCH_CASES:-peers queues sizes steady} " == *" $1 "* ]]; }
-if selected peers; then start_peers; fi
+stop_valkeys() {
+  stop valkey
+  stop replica
+}
 newest=$((base + 6)) copies=$((base + 7))
-start_silos --Diststore:Redis:Port=$newest --Diststore:Redis:CopiesPort=$copies
-curl -fsS -o /dev/null -X PUT -d 1 "${nodes[0]}/v1/kv/first" # the first write elects the masters
-until_complete 1 3
-declare -A address=(
-  [valkey]=127.1.5.1:$free_port [kvrocks]=127.1.5.3:$free_port [all]=$(first_nodes 3 $newest)
-  [primary]=$(host_with primary):$newest [other]=$(host_with copies):$newest [copies]=$(host_with copies):$copies)
+declare -A address
+start_nodes() { # OPTION...
+  start_silos --Diststore:Redis:Port=$newest --Diststore:Redis:CopiesPort=$copies "$@"
+  curl -fsS -o /dev/null -X PUT -d 1 "${nodes[0]}/v1/kv/first" # the first write elects the masters
+  until_complete 1 3
+  address=(
+    [valkey]=127.1.5.1:$free_port [kvrocks]=127.1.5.3:$free_port [all]=$(first_nodes 3 $newest)
+    [primary]=$(host_with primary):$newest [secondary]=$(host_with secondary):$newest
+    [other]=$(host_with copies):$newest [copies]=$(host_with copies):$copies)
+}
+replace_nodes() { # OPTION...
+  for number in 1 2 3; do stop silo-$number; done
+  rm -r "$work/data"
+  start_nodes "$@"
+}
+selected() { [[ " ${BENCH_CASES:-peers queues sizes steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
+if selected jobs || selected backlog || selected wakeups || selected blocked; then
+  need npm
+  cp "$root"/tests/EndToEnd/Redis/package*.json "$root/bench/workers.js" "$work"
+  npm ci --prefix "$work" --prefer-offline --ignore-scripts --no-audit --no-fund >"$work/build.log" 2>&1
+fi
+start_nodes
 
 # rate SERVER COMMAND CONNECTIONS PIPELINE [KEYS [OPTION...]]: prints the commands per second. Fails at the first error or miss.
 rate() {
@@ -71,6 +97,9 @@ cases=(
   '`SET`, pipelines of 16|primary|0.4|set 50 16')
 
 compare_peers() {
+  start_valkeys
+  start kvrocks "$peers/kvrocks" --bind 127.1.5.3 --port "$free_port" --dir "$work/kvrocks" --rocksdb.write_options.sync yes
+  until (: <>"/dev/tcp/${address[kvrocks]/://}") 2>/dev/null; do alive kvrocks && sleep 0.1; done
   for server in valkey kvrocks primary; do
     say "filling $server"
     rate $server fill 50 64 >/dev/null
@@ -90,7 +119,8 @@ compare_peers() {
     echo "| $text | $(median "$work/$node.rates") | $(median "$work/valkey.rates") | $(median "$work/kvrocks.rates") |" \
       "$ratio | ${target:+$target, $(met "$ratio" '>=' "$target")} |"
   done
-  for peer in valkey replica kvrocks; do stop $peer; done
+  stop_valkeys
+  stop kvrocks
 }
 
 # --- Writes of 50 connections to one key, as "TEXT|NODE|TARGET|COMMAND". The target is a ratio to the first row.
@@ -169,9 +199,106 @@ run_steadily() {
   echo "The last minute has $ratio of the first. Target: 0.7, $(met "$ratio" '>=' 0.7)."
 }
 
+# --- Job queues. Their clients send no WAITAOF, so here Valkey does not wait for its replica.
+workers() { node "$work/workers.js" "$@"; }
+
+compare_jobs() {
+  start_valkeys
+  rm -f "$work"/*.rates
+  for server in primary other; do workers jobs "${address[$server]}" $((2 * rounds * seconds)) >/dev/null; done # warms up
+  for ((round = 1; round <= rounds; round++)); do
+    for server in primary other valkey; do workers jobs "${address[$server]}" "$seconds" >>"$work/$server.rates"; done
+  done
+  stop_valkeys
+  echo
+  echo "| jobs of BullMQ a second, 50 at once | Diststore | Valkey | ratio to Valkey | target |"
+  echo "| --- | --- | --- | --- | --- |"
+  for node in primary other; do
+    ratio=$(ratio_of $node valkey)
+    echo "| at the ${node/other/third node} | $(median "$work/$node.rates") | $(median "$work/valkey.rates") |" \
+      "$ratio | 0.5, $(met "$ratio" '>=' 0.5) |"
+  done
+}
+
+# Each round fills both lists up, and takes as many jobs from each as the short one has.
+compare_backlogs() {
+  local short=$((keys < 10000 ? keys / 2 : 10000))
+  start_valkeys
+  echo
+  echo "| \`BRPOP\` a second, 50 connections | $short jobs | $keys jobs | ratio | target |"
+  echo "| --- | --- | --- | --- | --- |"
+  for server in primary valkey; do
+    for ((round = 0; round <= rounds; round++)); do
+      if ((round <= 1)); then rm -f "$work"/*.rates; fi # the first round warms up
+      for size in $short "$keys"; do workers drain "${address[$server]}" "$size" $short >>"$work/$size.rates"; done
+    done
+    ratio=$(ratio_of "$keys" $short)
+    if [[ $server == primary ]]; then text=Diststore target="0.9, $(met "$ratio" '>=' 0.9)"; else text=Valkey target=; fi
+    echo "| $text | $(median "$work/$short.rates") | $(median "$work/$keys.rates") | $ratio | $target |"
+  done
+  stop_valkeys
+}
+
+# wakeups_of TEXT PUSHER WAITER [TARGET]: prints a row. The SET goes to the pusher's node.
+wakeups_of() {
+  for ((round = 0; round <= rounds; round++)); do
+    if ((round <= 1)); then rm -f "$work"/*.rates; fi # the first round warms up
+    workers wake "${address[$2]}" "${address[$3]}" "$seconds" >"$work/times"
+    cut -d ' ' -f 1 "$work/times" >>"$work/set.rates"
+    cut -d ' ' -f 2 "$work/times" >>"$work/wake.rates"
+  done
+  ratio=$(ratio_of wake set)
+  echo "| $1 | $(median "$work/set.rates") | $(median "$work/wake.rates") | $ratio | ${4:+$4, $(met "$ratio" '<=' "$4")} |"
+}
+
+# Leaves a new cluster without multicast.
+compare_wakeups() {
+  echo
+  echo "| µs | a lone \`SET\` | from \`LPUSH\` to the reply of \`BRPOP\` | ratio | target |"
+  echo "| --- | --- | --- | --- | --- |"
+  start_valkeys
+  wakeups_of Valkey valkey valkey
+  stop_valkeys
+  wakeups_of "from the primary to the third node" primary other 3
+  wakeups_of "from the secondary to the third node" secondary other 3
+  replace_nodes --Diststore:Multicast:Enabled=false
+  workers wake "${address[secondary]}" "${address[other]}" $((3 * rounds * seconds)) >/dev/null # warms up
+  wakeups_of "from the primary, without multicast" primary other 3
+  wakeups_of "from the secondary, without multicast" secondary other 3
+}
+
+# share_of_core SECONDS: waits so long for the nodes to settle. Prints their percentage of a core during the same time again.
+share_of_core() {
+  local silos=("${pid_of[silo-1]}" "${pid_of[silo-2]}" "${pid_of[silo-3]}") before
+  sleep "$1"
+  before=$(ticks_of "${silos[@]}")
+  sleep "$1"
+  awk -v t=$(($(ticks_of "${silos[@]}") - before)) -v s="$1" -v hz="$(getconf CLK_TCK)" 'BEGIN { printf "%.1f\n", 100 * t / hz / s }'
+}
+
+# These nodes keep their published machine code. Compiling better code would take more than the workers, for minutes.
+measure_blocked() {
+  local blocked idle added
+  DOTNET_TieredCompilation=0 replace_nodes
+  start blocked node "$work/workers.js" block "${address[all]}" 1000
+  until_logged blocked 'are blocked'
+  blocked=$(share_of_core $((rounds * seconds)))
+  alive blocked
+  stop blocked
+  idle=$(share_of_core $((rounds * seconds)))
+  added=$(awk -v blocked="$blocked" -v idle="$idle" 'BEGIN { printf "%.1f\n", blocked - idle }')
+  echo
+  echo "Three idle nodes take $idle % of a core, and $blocked % while 1,000 workers block on ten keys."
+  echo "The workers add $added %. Target: 5 %, $(met "$added" '<=' 5)."
+}
+
 echo
 echo "\`bench/redis.sh $rounds $seconds $keys\`: medians, values of 100 bytes, $(nproc) cores for all processes, $disk."
 if selected peers; then compare_peers; fi
 if selected queues; then compare_queues; fi
 if selected sizes; then compare_sizes; fi
+if selected jobs; then compare_jobs; fi
+if selected backlog; then compare_backlogs; fi
 if selected steady && ((minutes > 1)); then run_steadily; fi
+if selected wakeups; then compare_wakeups; fi
+if selected blocked; then measure_blocked; fi

@@ -65,6 +65,11 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         "waiting: [5000]\nworked: [5000,5000,0]\ndelayed: [null,1]\nattempts: [1,2,3]\ncleared: [2,0]"
     )]
     [InlineData(
+        "laravel-blocking.php",
+        "require 'Illuminate/Queue/autoload.php'; require 'Illuminate/Redis/autoload.php';",
+        "empty: [null,true]\nworked: [200,true,0]"
+    )]
+    [InlineData(
         "laravel-broadcast.php",
         "require 'Illuminate/Broadcasting/autoload.php'; require 'Illuminate/Redis/autoload.php';",
         "orders shipped 1\nprivate-ann shipped 1\norders paid 2\n"
@@ -104,11 +109,49 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         "silos: Active Active\nregistered: True\nunregistered: True\nactivated again: True True\n"
             + "reminded: tea 1\nreminder removed: 0\ncleared: 0\nsilos: Active Dead"
     )]
-    [InlineData(10, "hangfire", "finished: True\nran: 103 103\nfailed: 1 out of tea\nleft: 0 0 0\nrecurring: 1 0")]
     public async Task A_program_for_ASP_NET_prints_the_same(int version, string scenario, string expected)
     {
         await SkipWithoutAsync("redis-server", "--version");
         await CompareAsync([.. RedisSite.Command(version), scenario], servers.Node, expected);
+    }
+
+    /// <summary>They run at once, because each spends much of its time waiting.</summary>
+    [SkippableFact]
+    public async Task The_job_queues_print_the_same()
+    {
+        await SkipWithoutAsync("sidekiq", "--version");
+        await SkipWithoutAsync(Python, "-c", "import celery, rq");
+        await SkipWithoutAsync("npm", "--version");
+        (int exitCode, string output) = await servers.NodePackages;
+        Assert.True(exitCode == 0, output);
+        await Task.WhenAll(
+            CompareAsync(
+                ["ruby", "sidekiq-jobs.rb"],
+                servers.Node,
+                "waiting: 5001\nresult: 5\ndelayed: 7 true\nattempts: 2\nworkers: 1\nran: 5000 5000\nleft: 0 0 0 0"
+            ),
+            CompareAsync(
+                [Python, "celery-jobs.py"],
+                servers.Node,
+                "waiting: 5000\nresult: 5 10\ndelayed: 7 True\nattempts: 2\nworkers: 12\nran: 5000 5000\nleft: 0 0"
+            ),
+            CompareAsync(
+                [Python, "rq-jobs.py"],
+                servers.Node,
+                "waiting: 5000\nresult: 5\ndelayed: 7 True\nattempts: 2\nworkers: 50\nran: 5000 5000\nleft: 0 0 0"
+            ),
+            CompareAsync(
+                ["node", "bullmq-jobs.js"],
+                servers.Node,
+                "waiting: 5000\nresult: 5\ndelayed: 7 true\nattempts: 2\nworkers: 1\nran: 5000 5000\nleft: 0 0 0 0"
+            ),
+            CompareAsync(
+                [.. RedisSite.Command(10), "hangfire"],
+                servers.Node,
+                "waiting: 5000\nresult: 5 10\ndelayed: 7 True\nattempts: 2\nfailed: 1 out of tea\nrecurring: 1 0\n"
+                    + "ran: 5001 5001\nleft: 0 0 0"
+            )
+        );
     }
 
     [SkippableFact]
@@ -255,10 +298,12 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
 
         async Task<string> RunAsync(IPEndPoint server)
         {
+            // The timeout also ends a program's workers. Without nice, so many workers would starve the nodes.
+            string[] limit = ["timeout", "--signal=KILL", $"{ProgramDeadline.TotalSeconds}", "nice"];
             (int exitCode, string output) = await ChildProcess.RunAsync(
                 servers.Scripts,
-                [.. command, $"{server.Address}", $"{server.Port}"],
-                ProgramDeadline
+                [.. limit, .. command, $"{server.Address}", $"{server.Port}"],
+                ProgramDeadline + Eventually.Timeout
             );
             Assert.True(exitCode == 0, $"against {(server.Equals(ours) ? "the cluster" : "Redis")}:\n{output}");
             return output;
@@ -294,6 +339,14 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
 
         internal IPEndPoint Gateway { get; private set; } = null!;
 
+        /// <summary>Runs npm in a copy of the scripts.</summary>
+        internal static Task<(int ExitCode, string Output)> InstallNodePackagesAsync(string scripts) =>
+            ChildProcess.RunAsync(
+                scripts,
+                ["npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund"],
+                InstallDeadline
+            );
+
         /// <inheritdoc/>
         public async Task InitializeAsync()
         {
@@ -303,11 +356,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
             }
 
             await Folder.CopyAsync(Path.Combine(Programs.Root(), "tests/EndToEnd/Redis"), Scripts);
-            NodePackages = ChildProcess.RunAsync(
-                Scripts,
-                ["npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund"],
-                InstallDeadline
-            );
+            NodePackages = InstallNodePackagesAsync(Scripts);
             int[] ports = Ports.Free(3, [IPAddress.Any]);
             Redis = new IPEndPoint(IPAddress.Loopback, ports[0]);
             _redis = ChildProcess.Start(

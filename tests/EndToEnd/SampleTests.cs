@@ -12,6 +12,9 @@ public sealed partial class SampleTests
 {
     private static readonly string Readme = File.ReadAllText(Path.Combine(Programs.Root(), "samples", "README.md"));
 
+    // Longer than the script's own limits, because a killed script would leave its nodes running.
+    private static readonly TimeSpan JobsDeadline = TimeSpan.FromMinutes(15);
+
     [SkippableFact]
     public async Task The_feature_flags_print_what_the_readme_shows()
     {
@@ -28,6 +31,23 @@ public sealed partial class SampleTests
 
         await UntilPrintedAsync(flags, output);
         Assert.Equal(output, flags.Output.TrimEnd());
+    }
+
+    [SkippableFact]
+    public async Task The_jobs_print_what_the_readme_shows()
+    {
+        Skip.If(Programs.Find("curl") is null || Programs.Find("sidekiq") is null, "curl or sidekiq is not installed");
+        using var directory = new TempDirectory();
+        (string[] commands, string output) = Section("Jobs");
+
+        (int exitCode, string printed) = await ChildProcess.RunAsync(
+            directory.Path,
+            ["env", $"DISTSTORE_NODE={Programs.Silo[^1]}", Path.Combine(Programs.Root(), commands[0])],
+            JobsDeadline
+        );
+
+        Assert.True(exitCode == 0, printed);
+        Assert.Equal(VaryingNumber().Replace(output, "N"), VaryingNumber().Replace(printed.TrimEnd(), "N"));
     }
 
     /// <summary>Starts a command of the page, with the built program and the node under test.</summary>
@@ -68,4 +88,7 @@ public sealed partial class SampleTests
 
     [GeneratedRegex(@"^```\n(.*?)\n```$", RegexOptions.Singleline | RegexOptions.Multiline)]
     private static partial Regex Block();
+
+    [GeneratedRegex(@"(?<=after |and )\d+")]
+    private static partial Regex VaryingNumber();
 }

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
 using Hangfire;
 using Hangfire.Redis.StackExchange;
 using Hangfire.Storage;
@@ -8,47 +9,87 @@ using static Diststore.RedisApp.Scenarios;
 
 namespace Diststore.RedisApp;
 
-/// <summary>Runs queued, delayed, continued, recurring and failing jobs of Hangfire. Each must run once.</summary>
+/// <summary>Runs queued, delayed, continued, recurring, retried and failing jobs of Hangfire.</summary>
 internal static class HangfireScenario
 {
-    private const int QueuedJobs = 100;
-    private const int OtherJobs = 3;
-    private const int Workers = 8;
+    private const int Backlog = 5000;
+    private const int Threads = 100;
 
+    private static readonly TimeSpan Delay = TimeSpan.FromSeconds(2);
     private static readonly ConcurrentQueue<string> Ran = new();
+    private static int _attempts;
 
     public static async Task RunAsync(ConfigurationOptions redis)
     {
+        // Hangfire blocks threads, and the pool would add more only slowly.
+        ThreadPool.SetMinThreads(2 * Threads, Threads);
         await using ConnectionMultiplexer connection = await ConnectionMultiplexer.ConnectAsync(redis);
         var storage = new RedisStorage(connection);
         var client = new BackgroundJobClient(storage);
-        var recurring = new RecurringJobManager(storage);
-        string[] queued = [.. Enumerable.Range(0, QueuedJobs).Select(i => client.Enqueue(() => Work($"queued {i}")))];
-        client.ContinueJobWith(queued[^1], () => Work("continued"));
-        client.Schedule(() => Work("delayed"), TimeSpan.FromSeconds(1));
-        recurring.AddOrUpdate("report", () => Work("recurring"), Cron.Never());
-        recurring.Trigger("report");
-        client.Enqueue(() => Fail());
+        IMonitoringApi monitor = storage.GetMonitoringApi();
+        var parallel = new ParallelOptions { MaxDegreeOfParallelism = Threads };
+        Parallel.For(0, Backlog, parallel, number => client.Enqueue(() => Work($"queued {number}")));
+        Show("waiting", monitor.EnqueuedCount("default"));
 
         var options = new BackgroundJobServerOptions
         {
-            WorkerCount = Workers,
+            WorkerCount = Threads,
             SchedulePollingInterval = TimeSpan.FromMilliseconds(200),
         };
         using var server = new BackgroundJobServer(options, storage);
-        IMonitoringApi monitor = storage.GetMonitoringApi();
-        bool IsFinished() => monitor.GetStatistics() is { Succeeded: QueuedJobs + OtherJobs, Failed: 1 };
-        Show("finished", await BecomesTrueAsync(() => Task.FromResult(IsFinished())));
-        Show("ran", Ran.Count, Ran.Distinct().Count());
+        await UntilAsync(() => Ran.Count >= Backlog);
+
+        async Task<string> ResultOfAsync(string job)
+        {
+            using IStorageConnection reader = storage.GetConnection();
+            await UntilAsync(() => reader.GetStateData(job).Name == "Succeeded");
+            return reader.GetStateData(job).Data["Result"];
+        }
+
+        string sum = client.Enqueue(() => Add(2, 3));
+        string continued = client.ContinueJobWith(sum, () => Add(4, 6));
+        Show("result", await ResultOfAsync(sum), await ResultOfAsync(continued));
+
+        // Hangfire rounds the time down to whole seconds.
+        var clock = Stopwatch.StartNew();
+        Show("delayed", await ResultOfAsync(client.Schedule(() => Add(3, 4), Delay)), clock.Elapsed >= Delay / 2);
+        Show("attempts", await ResultOfAsync(client.Enqueue(() => FailOnce())));
+
+        client.Enqueue(() => Fail());
+        await UntilAsync(() => monitor.FailedCount() > 0);
         Show("failed", monitor.FailedCount(), monitor.FailedJobs(0, 1)[0].Value.ExceptionMessage);
+
+        var recurring = new RecurringJobManager(storage);
+        recurring.AddOrUpdate("report", () => Work("recurring"), Cron.Never());
+        recurring.Trigger("report");
+        await UntilAsync(() => Ran.Count > Backlog && monitor.ProcessingCount() == 0);
         StatisticsDto statistics = monitor.GetStatistics();
-        Show("left", statistics.Enqueued, statistics.Scheduled, statistics.Processing);
         recurring.RemoveIfExists("report");
         Show("recurring", statistics.Recurring, monitor.GetStatistics().Recurring);
+        Show("ran", Ran.Count, Ran.Distinct().Count());
+        Show("left", statistics.Enqueued, statistics.Scheduled, statistics.Processing);
     }
 
     public static void Work(string name) => Ran.Enqueue(name);
 
+    public static int Add(int left, int right) => left + right;
+
+    [AutomaticRetry(Attempts = 1, DelaysInSeconds = [1])]
+    public static int FailOnce()
+    {
+        int attempt = Interlocked.Increment(ref _attempts);
+        return attempt > 1 ? attempt : throw new InvalidOperationException("out of milk");
+    }
+
     [AutomaticRetry(Attempts = 0)]
     public static void Fail() => throw new InvalidOperationException("out of tea");
+
+    // The test has the deadline.
+    private static async Task UntilAsync(Func<bool> condition)
+    {
+        while (!condition())
+        {
+            await Task.Delay(50); // polls: Hangfire has no event for it
+        }
+    }
 }

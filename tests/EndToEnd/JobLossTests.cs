@@ -1,0 +1,188 @@
+using System.Diagnostics;
+using System.Net;
+using Diststore.EndToEnd.Tests.Harness;
+using Diststore.Tests.Common;
+using Xunit.Abstractions;
+
+namespace Diststore.EndToEnd.Tests;
+
+/// <summary>
+/// Runs producers and workers of three job queues at each of three nodes, while nodes are killed and paused. Every job
+/// whose enqueue was acknowledged must run. <c>DISTSTORE_JOBS</c> sets the number of jobs of each queue.
+/// <para>
+/// The scripts are in the folder <c>Redis</c>. Their arguments are <c>produce</c> or <c>work</c>, an address, a port,
+/// the number of jobs, and the jobs per second. They append the id of each job to the files <c>NAME.acknowledged</c>
+/// and <c>NAME.ran</c>. After an error, a producer goes on with a new id.
+/// </para>
+/// </summary>
+[Trait("Category", "nightly")]
+public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
+{
+    private const int Nodes = 3;
+    private const int WorkersPerNode = 2;
+
+    // Of each producer. Otherwise the fastest queue would be done after a few faults.
+    private const int JobsPerSecond = 30;
+
+    private static readonly TimeSpan FaultInterval = TimeSpan.FromSeconds(10);
+
+    // Longer than Sidekiq waits for a reply, so the node wakes up with replies for clients that have left.
+    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(8);
+
+    // Celery looks for tasks that were taken but not acknowledged only every 100 s.
+    private static readonly TimeSpan MaxStandstill = TimeSpan.FromSeconds(130);
+
+    private static readonly JobQueue[] Queues =
+    [
+        new("sidekiq", ["ruby", "sidekiq-faults.rb"]),
+        new("celery", [RedisProgramsTests.Python, "celery-faults.py"]),
+        new("bullmq", ["node", "bullmq-faults.js"]),
+    ];
+
+    private readonly TempDirectory _directory = new();
+    private readonly List<ChildProcess> _producers = [];
+    private readonly List<ChildProcess> _workers = [];
+    private readonly Stopwatch _standstill = new();
+    private long _recordedBytes;
+
+    private string Scripts => _directory["scripts"];
+
+    [SkippableFact]
+    public async Task Every_acknowledged_job_runs_while_nodes_are_killed_and_paused()
+    {
+        await InstallAsync();
+        int port = Ports.Free(1, [IPAddress.Any])[0];
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
+            new ClusterShape { Nodes = Nodes, Settings = [$"Redis:Port={port}"] }
+        );
+        await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
+        int jobs = LongRun.Number("DISTSTORE_JOBS", 20_000);
+        StartClients(cluster, port, jobsPerProducer: (jobs + Nodes - 1) / Nodes);
+
+        // Sidekiq ends if it cannot connect at its start.
+        await Eventually.TrueAsync(() => Queues.All(queue => Ids(queue, "ran").Length > JobsPerSecond), Tails);
+        var clock = Stopwatch.StartNew();
+        int faults = 0;
+        while (_producers.Exists(static producer => !producer.HasExited) && IsProgressing())
+        {
+            await HarmAsync(cluster, faults);
+            faults++;
+        }
+
+        output.WriteLine($"{(faults + 1) / 2} kills and {faults / 2} pauses in {clock.Elapsed.TotalSeconds:0} s");
+        while (Queues.Any(queue => Lost(queue).Length > 0) && IsProgressing())
+        {
+            await Task.Delay(TimeSpan.FromSeconds(1)); // polls: the workers are other processes
+        }
+
+        string[] counts = [.. Queues.Select(Count)];
+        Array.ForEach(counts, output.WriteLine);
+        Assert.True(Queues.All(queue => Lost(queue).Length == 0), $"{string.Join("; ", counts)}\n{Tails()}");
+        Assert.All(_producers, static producer =>
+            Assert.True(producer is { HasExited: true, ExitCode: 0 }, producer.Tail())
+        );
+        Assert.All(_workers, static worker => Assert.False(worker.HasExited, $"{worker.LogFile}:\n{worker.Tail()}"));
+        Assert.All(Queues, queue => Assert.InRange(Ids(queue, "acknowledged").Length, jobs, jobs + Nodes));
+    }
+
+    /// <inheritdoc/>
+    public void Dispose()
+    {
+        _producers.ForEach(static producer => producer.Dispose());
+        _workers.ForEach(static worker => worker.Dispose());
+        _directory.Dispose();
+    }
+
+    // Kills and pauses alternate. Two faults hit the primary, two the secondary, and two the third node.
+    private static async Task HarmAsync(ProcessCluster cluster, int fault)
+    {
+        ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
+        SiloProcess third = cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));
+        SiloProcess[] victims = [cluster[view.Primary!], cluster[view.Secondary!], third];
+        SiloProcess victim = victims[fault / 2 % Nodes];
+        Task interval = Task.Delay(FaultInterval); // polls: paces the faults
+        if (fault % 2 == 0)
+        {
+            victim.Kill();
+        }
+        else
+        {
+            victim.Process.Pause();
+            await Task.Delay(Pause); // polls: the length of the fault
+            victim.Process.Resume();
+        }
+
+        await cluster.StartAgainAsync();
+        await interval;
+    }
+
+    private async Task InstallAsync()
+    {
+        Skip.If(Programs.Find("sidekiq") is null || Programs.Find("npm") is null, "sidekiq or npm is not installed");
+        (int exitCode, _) = await ChildProcess.RunAsync(
+            _directory.Path,
+            [RedisProgramsTests.Python, "-c", "import celery"]
+        );
+        Skip.If(exitCode != 0, "Celery is not installed");
+        await Folder.CopyAsync(Path.Combine(Programs.Root(), "tests/EndToEnd/Redis"), Scripts);
+        (exitCode, string printed) = await RedisProgramsTests.Servers.InstallNodePackagesAsync(Scripts);
+        Assert.True(exitCode == 0, printed);
+    }
+
+    private void StartClients(ProcessCluster cluster, int port, int jobsPerProducer)
+    {
+        foreach (JobQueue queue in Queues)
+        {
+            foreach (SiloProcess node in cluster.Nodes)
+            {
+                string[] arguments = [$"{node.Address}", $"{port}", $"{jobsPerProducer}", $"{JobsPerSecond}"];
+                ChildProcess Start(string role, int number) =>
+                    ChildProcess.Start(
+                        Scripts,
+                        $"{queue.Name}-{node.Name}-{role}-{number}",
+                        [.. queue.Command, role, .. arguments]
+                    );
+
+                _workers.AddRange(Enumerable.Range(1, WorkersPerNode).Select(number => Start("work", number)));
+                _producers.Add(Start("produce", 1));
+            }
+        }
+    }
+
+    // Returns false if no job has run for too long.
+    private bool IsProgressing()
+    {
+        long bytes = Queues.Sum(queue => new FileInfo(Path.Combine(Scripts, $"{queue.Name}.ran")).Length);
+        if (bytes > _recordedBytes)
+        {
+            _recordedBytes = bytes;
+            _standstill.Restart();
+        }
+
+        return _standstill.Elapsed < MaxStandstill;
+    }
+
+    private string[] Ids(JobQueue queue, string kind)
+    {
+        string file = Path.Combine(Scripts, $"{queue.Name}.{kind}");
+        return File.Exists(file) ? File.ReadAllLines(file) : [];
+    }
+
+    private string[] Lost(JobQueue queue) => [.. Ids(queue, "acknowledged").Except(Ids(queue, "ran"))];
+
+    private string Count(JobQueue queue)
+    {
+        string[] ran = Ids(queue, "ran");
+        int duplicates = ran.Length - ran.Distinct().Count();
+        int acknowledged = Ids(queue, "acknowledged").Length;
+        return $"{queue.Name}: {acknowledged} acknowledged, {Lost(queue).Length} lost, {duplicates} duplicates";
+    }
+
+    private string Tails() =>
+        string.Join(
+            '\n',
+            _workers.Select(static worker => $"--- {Path.GetFileName(worker.LogFile)}\n{worker.Tail(4)}")
+        );
+
+    private sealed record JobQueue(string Name, string[] Command);
+}

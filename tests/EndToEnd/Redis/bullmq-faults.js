@@ -1,0 +1,33 @@
+// A producer or a worker of BullMQ, for JobLossTests. Arguments: see there.
+import { appendFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Queue, Worker } from 'bullmq';
+
+const [role, host, port, jobs, perSecond] = process.argv.slice(2);
+const connection = { host, port: Number(port) };
+const report = error => console.log(error.message);
+
+async function produce() {
+  const queue = new Queue('faults', { connection }).on('error', report);
+  const began = Date.now();
+  for (let attempt = 0, acknowledged = 0; acknowledged < jobs; attempt++) {
+    await sleep(Math.max(began + acknowledged * 1000 / perSecond - Date.now(), 0));
+    const id = `${host}/${attempt}`;
+    try {
+      await queue.add('record', id, { removeOnComplete: true });
+      appendFileSync('bullmq.acknowledged', `${id}\n`);
+      acknowledged++;
+    } catch (error) {
+      report(error);
+      await sleep(200);
+    }
+  }
+  await queue.disconnect();
+}
+
+if (role === 'work') {
+  const record = async job => appendFileSync('bullmq.ran', `${job.data}\n`);
+  new Worker('faults', record, { connection, concurrency: 5 }).on('error', report);
+} else {
+  await produce();
+}

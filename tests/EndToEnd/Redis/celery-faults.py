@@ -1,0 +1,55 @@
+"""A producer or a worker of Celery, for JobLossTests. Arguments: see there."""
+import itertools
+import os
+import sys
+import time
+
+from celery import Celery
+
+role, host, port, jobs, per_second = sys.argv[1:]
+app = Celery("faults", broker=f"redis://{host}:{port}")
+
+# A task that a worker has taken but not acknowledged returns after this time. The default is an hour.
+app.conf.broker_transport_options = {"visibility_timeout": 20}
+
+
+def append(name, line):
+    with open(name, "a") as file:
+        file.write(f"{line}\n")
+
+
+@app.task
+def record(id):
+    append("celery.ran", id)
+
+
+def produce():
+    began = time.time()
+    attempts = itertools.count()
+    acknowledged = 0
+    while acknowledged < int(jobs):
+        time.sleep(max(began + acknowledged / int(per_second) - time.time(), 0))
+        id = f"{host}/{next(attempts)}"
+        try:
+            record.delay(id)
+        except Exception as error:
+            print(repr(error), flush=True)
+            time.sleep(0.2)
+        else:
+            append("celery.acknowledged", id)
+            acknowledged += 1
+
+
+# A worker ends if one of its writes gets UNKNOWN. It then starts again, as it would under a service manager.
+def work():
+    options = ["--pool=solo", "--without-mingle", "--without-gossip", "--without-heartbeat"]
+    try:
+        app.worker_main(["--quiet", "worker", *options])
+    finally:
+        os.execv(sys.executable, [sys.executable, *sys.argv])
+
+
+if role == "work":
+    work()
+else:
+    produce()

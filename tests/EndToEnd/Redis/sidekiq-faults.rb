@@ -1,0 +1,32 @@
+# A producer or a worker of Sidekiq, for JobLossTests. Arguments: see there.
+require "sidekiq"
+
+Redis.silence_deprecations = true # this Sidekiq is older than its redis-rb
+Sidekiq.logger.level = :warn
+
+class Record
+  include Sidekiq::Worker
+
+  def perform(id) = File.write("sidekiq.ran", "#{id}\n", mode: "a")
+end
+
+return if Sidekiq.server?
+
+role, host, port, jobs, per_second = ARGV
+ENV["REDIS_URL"] = "redis://#{host}:#{port}"
+exec("sidekiq", "--require", File.expand_path(__FILE__)) if role == "work"
+
+began = Time.now
+attempt = 0
+jobs.to_i.times do |number|
+  sleep [began + number / per_second.to_f - Time.now, 0].max
+  begin
+    id = "#{host}/#{attempt += 1}"
+    Record.perform_async(id)
+    File.write("sidekiq.acknowledged", "#{id}\n", mode: "a")
+  rescue Redis::BaseError => error
+    puts error.message
+    sleep 0.2
+    retry
+  end
+end
