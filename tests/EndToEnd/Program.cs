@@ -14,6 +14,9 @@ internal static class Program
             case [SeparateVoter.Argument, .. var rest]:
                 await SeparateVoter.RunProgramAsync(rest);
                 return 0;
+            case [SentinelWriter.Argument, var token, var port, .. var hosts]:
+                await SentinelWriter.RunProgramAsync(token, port, hosts);
+                return 0;
             default:
                 await Console.Error.WriteLineAsync("Run the tests with dotnet test.");
                 return 2;

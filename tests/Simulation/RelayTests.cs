@@ -183,6 +183,44 @@ public sealed class RelayTests
         Assert.Equal(["+PONG", "# Persistence", "loading:0"], Send(cut, "PING", "INFO persistence"));
     }
 
+    [Fact]
+    public void Sentinel_names_the_primary_unless_the_node_relays_or_has_reached_none_for_3_s()
+    {
+        SimNode cut = ElectMasters();
+        Assert.All(_cluster.Nodes.Except([Primary]), node => Assert.Equal(Primary.Name, AskSentinel(node)));
+        Assert.Null(Primary.Node!.Locate().Primary);
+
+        Cut(cut, Primary);
+        Assert.True(cut.Node!.Locate() is { IsPrimaryLost: false, Primary: null });
+
+        _cluster.Network.Separate(cut.Name, _cluster.Nodes.Except([cut]).Select(static node => node.Name));
+        _cluster.RunFor(TimeSpan.FromSeconds(2.5));
+        Assert.False(cut.Node.Locate().IsPrimaryLost);
+        _cluster.RunFor(TimeSpan.FromSeconds(1));
+        Assert.True(cut.Node.Locate().IsPrimaryLost);
+
+        _cluster.Network.HealLinks();
+        _cluster.RunFor(SettlingTime);
+        Assert.Equal(Primary.Name, AskSentinel(cut));
+    }
+
+    [Fact]
+    public void Sentinel_names_the_new_primary_and_an_isolated_primary_names_none()
+    {
+        SimNode other = ElectMasters();
+        SimNode former = Primary;
+        _cluster.Network.Separate(former.Name, SimCluster.RegistryNames);
+        _cluster.Network.Separate(former.Name, _cluster.Nodes.Except([former]).Select(static node => node.Name));
+
+        _cluster.RunFor(TimeSpan.FromSeconds(4));
+
+        Assert.True(former.Node!.Locate().IsPrimaryLost);
+        Assert.NotEqual(former, Primary);
+        Assert.Equal(Primary.Name, AskSentinel(other));
+    }
+
+    private string AskSentinel(SimNode at) => Send(at, "SENTINEL get-master-addr-by-name any")[1];
+
     private static Predicate<string> Has(string words) => line => line.Contains(words, StringComparison.Ordinal);
 
     // Returns a node without a role.

@@ -86,6 +86,26 @@ public abstract record CommonSettings
     /// </summary>
     public IPAddress RedisAddress => HasTokens || IPAddress.IsLoopback(Address) ? Address : IPAddress.Loopback;
 
+    /// <summary>
+    /// The address of <c>Redis:Port</c> for clients of Sentinel; <see langword="null"/> if no address is valid for the
+    /// clients of other nodes.
+    /// </summary>
+    public Uri? RedisUrl
+    {
+        get
+        {
+            bool isWildcard = Address.Equals(IPAddress.Any) || Address.Equals(IPAddress.IPv6Any);
+            bool isUnknown = Redis.AnnouncedAddress is null && (isWildcard || !RedisAddress.Equals(Address));
+            if (Redis.Port == 0 || isUnknown)
+            {
+                return null;
+            }
+
+            var url = new Uri($"redis://{Redis.AnnouncedAddress ?? $"{new IPEndPoint(Address, Redis.Port)}"}");
+            return url.IsDefaultPort ? new Uri($"redis://{url.Host}:{Redis.Port}") : url;
+        }
+    }
+
     /// <summary>The ports of the Redis protocol that are set, with the names of their settings.</summary>
     public IEnumerable<(string Name, int Port)> RedisPorts
     {
@@ -158,7 +178,8 @@ public abstract record CommonSettings
                 new IPEndPoint(RedisAddress, port),
                 ReadsCopies: port == Redis.CopiesPort,
                 Certificate,
-                RequiresTls: !Http.Enabled
+                RequiresTls: !Http.Enabled,
+                RedisUrl
             );
             builder.ListenForRedis(redisPort, store, Redis.AllowFlush);
         }
@@ -234,6 +255,11 @@ public abstract record CommonSettings
             yield return "Redis:Port and Redis:CopiesPort must differ";
         }
 
+        if (Redis.AnnouncedAddress is { } announced && !IsHostAndPort(announced))
+        {
+            yield return "Redis:AnnouncedAddress takes a host, or host:port";
+        }
+
         if (Copies.MaxBytes.Bytes > 0 && Copies.MaxBytes.Bytes < ByteSize.FromMiB(1).Bytes)
         {
             yield return "Copies:MaxBytes takes at least 1 MiB";
@@ -249,6 +275,12 @@ public abstract record CommonSettings
             yield return "Security:Tokens takes bearer tokens without spaces, separated by commas";
         }
     }
+
+    private static bool IsHostAndPort(string text) =>
+        Uri.TryCreate($"redis://{text}", UriKind.Absolute, out Uri? url)
+        && url.Port != 0
+        && text.Length > 0
+        && url.Authority.Equals(text, StringComparison.OrdinalIgnoreCase);
 
     // An access token consists of printable ASCII characters, without spaces.
     private static bool IsValidAccessToken(string text) => text.Length > 0 && !text.ContainsAnyExceptInRange('!', '~');

@@ -30,11 +30,13 @@ namespace Diststore.Server.Redis;
 /// <param name="ReadsCopies">If true, reads may return copies. Otherwise reads return the newest value.</param>
 /// <param name="Certificates">If set, a connection that begins with a TLS handshake gets TLS.</param>
 /// <param name="RequiresTls">If true, connections without TLS are refused.</param>
+/// <param name="Announced">The address of this process for clients of Sentinel. All ports have the same one.</param>
 public sealed record RedisPort(
     IPEndPoint Endpoint,
     bool ReadsCopies,
     CertificateFiles? Certificates = null,
-    bool RequiresTls = false
+    bool RequiresTls = false,
+    Uri? Announced = null
 );
 
 /// <summary>
@@ -68,6 +70,8 @@ public static class RedisServer
         )
         {
             AllowsFlush = allowsFlush,
+            MaxConnections = services.GetRequiredService<ServerOptions>().MaxConnections,
+            CountCommands = services.GetRequiredService<RedisInstruments>().CountCommands,
         });
         builder.Services.TryAddSingleton(static services => new DisconnectLog(
             services.GetRequiredService<Backend>().Cluster.Time,
@@ -134,6 +138,7 @@ public static class RedisServer
     private static async Task ServeAsync(ConnectionContext connection, IServiceProvider services, RedisPort port)
     {
         RedisServices shared = services.GetRequiredService<RedisServices>();
+        shared.Backend.Announcer.StartOnce(port.Announced);
         await using var redis = new RedisConnection(connection, shared, port.ReadsCopies);
         await redis.RunAsync();
     }
@@ -205,6 +210,8 @@ internal sealed class RedisInstruments
             Interlocked.Increment(ref counts.Successes);
         }
     }
+
+    public long CountCommands() => _counts.Values.Sum(static counts => counts.Successes + counts.Errors);
 
     // Leaves out the counts that are zero.
     private IEnumerable<Measurement<long>> MeasureCommands(KeyValuePair<string, object?> node)

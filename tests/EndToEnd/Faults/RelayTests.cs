@@ -65,7 +65,9 @@ public sealed class RelayTests
         await Eventually.TrueAsync("the node is not ready", async () =>
             (await cut.Http.FetchAsync("/health/ready")).Status == 503
         );
-        foreach (Wire client in new[] { atNode, atGateway })
+        Assert.Null(await atNode.ReadAsync()); // the node sends its clients to other nodes
+        using Wire later = await ConnectAsync(cut.Network!);
+        foreach (Wire client in new[] { later, atGateway })
         {
             await Eventually.TrueAsync("PING gets LOADING", async () =>
                 (await client.AskAsync("PING")).StartsWith("-LOADING ", StringComparison.Ordinal)

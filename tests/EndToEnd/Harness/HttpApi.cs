@@ -27,7 +27,7 @@ internal sealed class HttpApi : IDisposable
     private readonly HttpClient _client;
 
     /// <summary>Creates a client for one port.</summary>
-    public HttpApi(IPAddress address, int port, NetworkNamespace? network = null)
+    public HttpApi(IPAddress address, int port, NetworkNamespace? network = null, string? token = null)
     {
         Url = $"http://{address}:{port}";
         var handler = new SocketsHttpHandler
@@ -42,6 +42,7 @@ internal sealed class HttpApi : IDisposable
                 ),
         };
         _client = new HttpClient(handler) { Timeout = TimeSpan.FromSeconds(20) };
+        _client.DefaultRequestHeaders.Authorization = token is null ? null : new("Bearer", token);
     }
 
     /// <summary>Scheme, address and port, without a slash at the end.</summary>

@@ -41,7 +41,9 @@ internal sealed class SiloProcess : IDisposable
                 .Select(static setting => "--Diststore:" + setting),
         ];
         _command = network?.Wrap(command) ?? command;
-        Http = new HttpApi(address, httpPort, network);
+        const string Tokens = "--Diststore:Security:Tokens=";
+        string? tokens = command.FirstOrDefault(static part => part.StartsWith(Tokens, StringComparison.Ordinal));
+        Http = new HttpApi(address, httpPort, network, token: tokens?[Tokens.Length..]);
         Network = network;
     }
 

@@ -43,6 +43,28 @@ public sealed class GatewaySettingsTests
         Assert.Equal(["127.0.0.1:30000"], defaults.Gateways.Select(endpoint => endpoint.ToString()));
     }
 
+    [Theory]
+    [InlineData("redis://127.0.0.1:6379")]
+    [InlineData("redis://10.0.0.1:6379", "Node:Address=10.0.0.1", "Security:Tokens=a")]
+    [InlineData(null, "Node:Address=10.0.0.1")]
+    [InlineData(null, "Node:Address=0.0.0.0", "Security:Tokens=a")]
+    [InlineData("redis://one.test:6379", "Node:Address=0.0.0.0", "Redis:AnnouncedAddress=one.test")]
+    [InlineData("redis://[fd00::1]:7000", "Redis:AnnouncedAddress=[fd00::1]:7000")]
+    public void Only_a_Redis_address_that_is_valid_elsewhere_is_announced(string? url, params string[] settings) =>
+        Assert.Equal(
+            url,
+            Good([.. settings, "Security:AllowInsecure=true", "Redis:Port=6379"]).RedisUrl?.OriginalString
+        );
+
+    [Theory]
+    [InlineData("redis://one.test")]
+    [InlineData("one.test:0")]
+    [InlineData("one.test:70000")]
+    [InlineData("one test")]
+    [InlineData("ann@one.test")]
+    public void The_announced_address_is_only_a_host_and_a_port(string address) =>
+        Assert.Throws<ConfigurationException>(() => Good($"Redis:AnnouncedAddress={address}"));
+
     [Fact]
     public void A_Redis_port_that_stays_on_loopback_causes_a_warning_with_the_remedy()
     {

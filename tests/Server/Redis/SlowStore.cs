@@ -1,5 +1,6 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
 
@@ -8,8 +9,11 @@ namespace Diststore.Server.Tests.Redis;
 /// <summary>
 /// A node whose listings can be held back, and whose answers to writes, messages and polls can be replaced.
 /// </summary>
-internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
+internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLocator
 {
+    /// <summary>Replaces what the node knows about the Redis ports.</summary>
+    public RedisLocations? Locations { get; set; }
+
     public bool HasLostPrimary => node.HasLostPrimary;
 
     public Func<ListQuery, Task?>? BeforeList { get; init; }
@@ -22,6 +26,8 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
     public Func<MessageRequest, Task<MessageReply>>? OnExchange { get; init; }
 
     public Func<GatewayInvalidationRequest, ValueTask<GatewayInvalidationReply?>>? OnPoll { get; init; }
+
+    public RedisLocations Locate() => Locations ?? node.Locate();
 
     public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
     {

@@ -220,6 +220,7 @@ public sealed record LearnerReport(
 /// <param name="FreeBytes">The free bytes of its disk; <see langword="null"/> if they are unknown.</param>
 /// <param name="LiveBytes">The total size of the keys and values in its store.</param>
 /// <param name="Reached">The masters that it has just reached directly; <see langword="null"/> for none.</param>
+/// <param name="RedisUrl">The address of its Redis port for the clients of other nodes, if any.</param>
 [GenerateSerializer, Immutable, Alias("diststore.pingreply")]
 public sealed record PingReply(
     [property: Id(0)] MasterId Id,
@@ -252,7 +253,8 @@ public sealed record PingReply(
     [property: Id(27)] DateTimeOffset Clock = default,
     [property: Id(28)] long? FreeBytes = null,
     [property: Id(29)] long LiveBytes = 0,
-    [property: Id(30)] MasterId[]? Reached = null
+    [property: Id(30)] MasterId[]? Reached = null,
+    [property: Id(31)] string? RedisUrl = null
 )
 {
     /// <summary>True if the node may get a master's role now.</summary>

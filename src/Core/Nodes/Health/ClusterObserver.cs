@@ -38,6 +38,8 @@ internal sealed class ClusterObserver(
     private readonly IsolationCheck _isolation = new(context);
     private volatile Availability _availability = Availability.Joined;
     private volatile PingReply? _primaryReply;
+    private volatile PingReply[] _lastReplies = [];
+    private long _primaryRepliedAt; // a timestamp; volatile
 
     // The missing masters at the last update, by store id.
     private FrozenDictionary<Guid, MissingMaster> _missingMasters = FrozenDictionary<Guid, MissingMaster>.Empty;
@@ -72,6 +74,9 @@ internal sealed class ClusterObserver(
     /// </summary>
     public PingReply? PrimaryReply => _primaryReply;
 
+    /// <summary>The last reply of the primary, and of each other member that has ever replied. Thread-safe.</summary>
+    public IReadOnlyList<PingReply> LastReplies => _lastReplies;
+
     /// <summary>True if this node reaches no other node, although it needs one. Thread-safe.</summary>
     public bool IsIsolated => _isolation.IsIsolated;
 
@@ -91,6 +96,13 @@ internal sealed class ClusterObserver(
         _outageRounds == RoundsBeforeOutage
         && _availability.Refusal == WriteRefusal.MastersMissing
         && views.Newest == view;
+
+    /// <summary>
+    /// Returns whether the primary has answered no ping for this time. The last ping must have failed, so a pause of
+    /// this process alone does not count. Thread-safe.
+    /// </summary>
+    public bool IsPrimarySilentFor(TimeSpan time) =>
+        _primaryReply is null && context.Time.GetElapsedTime(Volatile.Read(ref _primaryRepliedAt)) >= time;
 
     /// <summary>Runs until the node stops.</summary>
     public async Task RunAsync()
@@ -155,6 +167,7 @@ internal sealed class ClusterObserver(
         bool isViewLost = registryLacksUsableView && view?.Epoch <= _maxEpochBeforeRegistryReply;
         LogConflict(conflict);
         _primaryReply = replies.FirstOrDefault(reply => reply.Id == view?.Primary);
+        RecordReplies(replies, view);
         VoterReport[] voters =
         [
             .. replies.Select(static reply => reply.Voters).Append(context.Settings.Voters()).OfType<VoterReport>(),
@@ -200,6 +213,17 @@ internal sealed class ClusterObserver(
         );
         _missingMasters = FindMissing(view, repliedStoreIds);
         return view is null ? null : new MastersStatus(view, [.. _missingMasters.Values]);
+    }
+
+    private void RecordReplies(IReadOnlyCollection<PingReply> replies, MasterView? view)
+    {
+        IEnumerable<PingReply> all = replies.UnionBy(_lastReplies, static reply => reply.Id.Name);
+        IReadOnlyList<string> members = context.Transport.Members;
+        _lastReplies = [.. all.Where(reply => reply.Id == view?.Primary || members.Contains(reply.Id.Name))];
+        if (_primaryReply is not null)
+        {
+            Volatile.Write(ref _primaryRepliedAt, context.Time.GetTimestamp());
+        }
     }
 
     private IEnumerable<string> NodesToPing(MasterView? view)

@@ -122,7 +122,8 @@ internal sealed class StatusReporter(
             Clock: context.Time.GetUtcNow(),
             FreeBytes: context.Store.RecentFreeBytes,
             LiveBytes: state.LiveBytes,
-            Reached: observer.ReachedNodes
+            Reached: observer.ReachedNodes,
+            RedisUrl: context.Settings.RedisUrl
         );
     }
 

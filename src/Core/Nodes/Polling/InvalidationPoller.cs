@@ -31,6 +31,7 @@ internal sealed class InvalidationPoller
     // The timestamp in the primary's last reply. This node sends it back in its next LocalEntriesReport. Only the
     // primary that created a timestamp uses it.
     private PrimaryTimestamp _primaryTimestamp;
+    private long _failingSince; // a timestamp; volatile
 
     public InvalidationPoller(NodeContext context, RoleManager roleManager, PrimaryLocator locator)
     {
@@ -38,7 +39,11 @@ internal sealed class InvalidationPoller
         _roleManager = roleManager;
         _locator = locator;
         _sharedPoll = new SingleFlight<bool>(PollAsync);
+        ResetFailingTime();
     }
+
+    /// <summary>The time since the last successful poll, or since the node entered its view. Thread-safe.</summary>
+    public TimeSpan FailingTime => _context.Time.GetElapsedTime(Volatile.Read(ref _failingSince));
 
     // The polls must meet two time limits. Copies may be MaxStaleness old. And each poll carries this node's report on
     // whether it has local-only entries, which is valid for LocalOnlyBound. LocalOnlyBound is never longer than
@@ -67,10 +72,16 @@ internal sealed class InvalidationPoller
         while (true)
         {
             _context.RecordMembers();
-            await RefreshAsync();
+            if (await RefreshAsync() || _roleManager.Views.Newest is null)
+            {
+                ResetFailingTime();
+            }
+
             await _context.DelayToNextPeriod(Period);
         }
     }
+
+    public void ResetFailingTime() => Volatile.Write(ref _failingSince, _context.Time.GetTimestamp());
 
     /// <summary>
     /// Runs or joins a poll that begins after this call. Returns true if the poll has made the node's data current.

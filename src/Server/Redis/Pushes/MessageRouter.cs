@@ -3,6 +3,7 @@ using System.Text;
 using Diststore.Core.Model.Protocol;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
+using Diststore.Server.Redis.Sentinel;
 using Diststore.Server.Redis.Sessions;
 using Microsoft.Extensions.Logging;
 
@@ -154,6 +155,14 @@ internal sealed partial class MessageRouter(
         Action<string, int> confirm
     )
     {
+        if (!NeedLink(names))
+        {
+            lock (_lock)
+            {
+                return Subscribe(mailbox, names, kind, confirm);
+            }
+        }
+
         long began = cluster.Time.GetTimestamp();
         while (cluster.Time.GetElapsedTime(began) < ClusterCalls.MaxWait)
         {
@@ -216,6 +225,15 @@ internal sealed partial class MessageRouter(
         }
     }
 
+    /// <summary>Returns the number of a client's channels or patterns.</summary>
+    public int CountNames(Mailbox mailbox, SubscriptionKind kind)
+    {
+        lock (_lock)
+        {
+            return ListenersOf(kind).NamesOf(mailbox).Count;
+        }
+    }
+
     /// <summary>Returns the channels or the patterns that have a subscriber in this process.</summary>
     public string[] SubscribedNames(SubscriptionKind kind)
     {
@@ -247,6 +265,38 @@ internal sealed partial class MessageRouter(
             return mailbox is not null && mailbox.TryAdd(push);
         }
     }
+
+    /// <summary>Sends an event of Sentinel to the subscribers of this process that have asked for it by name.</summary>
+    public void SendEvent(string channel, string text)
+    {
+        byte[] payload = RespWriter.Encode(writer => writer.Bulk(text));
+        lock (_lock)
+        {
+            SendTo(_channels.Of(channel), "message", channel);
+            foreach (string pattern in _patterns.Names.Where(PrimaryAnnouncer.IsEvent))
+            {
+                if (Glob.Matches(Encoding.Latin1.GetBytes(pattern), Encoding.Latin1.GetBytes(channel)))
+                {
+                    SendTo(_patterns.Of(pattern), "pmessage", pattern, channel);
+                }
+            }
+        }
+
+        void SendTo(IReadOnlyCollection<Mailbox> mailboxes, params ReadOnlySpan<string> words)
+        {
+            Push push = pushes.Create(payload, isTailCounted: false, words);
+            foreach (Mailbox mailbox in mailboxes)
+            {
+                mailbox.TryAdd(push);
+            }
+        }
+    }
+
+    private static bool NeedLink(IEnumerable<string> names) => !names.All(PrimaryAnnouncer.IsEvent);
+
+    // Called under the lock.
+    private bool UsesLink(Mailbox mailbox) =>
+        NeedLink(_channels.NamesOf(mailbox).Concat(_shardChannels.NamesOf(mailbox)).Concat(_patterns.NamesOf(mailbox)));
 
     private Listeners<Mailbox> ListenersOf(SubscriptionKind kind) =>
         kind switch
@@ -350,7 +400,7 @@ internal sealed partial class MessageRouter(
                 return true; // this link has already ended, and the subscribers belong to a newer link
             }
 
-            subscribers = [.. _channels.All.Union(_shardChannels.All).Union(_patterns.All)];
+            subscribers = [.. _channels.All.Union(_shardChannels.All).Union(_patterns.All).Where(UsesLink)];
             foreach (Mailbox subscriber in subscribers)
             {
                 _channels.RemoveAll(subscriber);
@@ -377,7 +427,7 @@ internal sealed partial class MessageRouter(
     // Called under the lock.
     private bool IsLinkInUse()
     {
-        bool hasSubscribers = _channels.All.Count + _shardChannels.All.Count + _patterns.All.Count > 0;
+        bool hasSubscribers = NeedLink(_channels.Names.Concat(_shardChannels.Names).Concat(_patterns.Names));
         return hasSubscribers || cluster.Time.GetElapsedTime(_lastSubscribeAt) < UnusedLinkLifetime;
     }
 

@@ -3,6 +3,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
+using Diststore.Server.Redis.Sentinel;
 using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Server.Redis.Pushes;
@@ -53,6 +54,12 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
             return "ERR a message may have at most 4 MiB";
         }
 
+        // A forged event could send clients, with their access tokens, to any address.
+        if (PrimaryAnnouncer.IsEvent(arguments[1]))
+        {
+            return "ERR this channel is reserved for the events of Sentinel";
+        }
+
         return CheckChannel(allowedPrefix, arguments[1], isPattern: false);
     }
 
@@ -61,7 +68,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     private static Failure? CheckChannel(string allowedPrefix, byte[] name, bool isPattern)
     {
         ReadOnlySpan<byte> literalStart = isPattern ? Glob.PrefixOf(name) : name;
-        if (!literalStart.StartsWith(Encoding.UTF8.GetBytes(allowedPrefix)))
+        if (!literalStart.StartsWith(Encoding.UTF8.GetBytes(allowedPrefix)) && !PrimaryAnnouncer.IsEvent(name))
         {
             return Failure.Denied($"NOPERM this token is only for channels that begin with '{allowedPrefix}'");
         }

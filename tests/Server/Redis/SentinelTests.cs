@@ -1,0 +1,228 @@
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
+using Diststore.Server.Access;
+using Diststore.Server.Tests.Http;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
+
+namespace Diststore.Server.Tests.Redis;
+
+/// <summary>The answers and events for clients of Redis Sentinel.</summary>
+public sealed class SentinelTests
+{
+    private const string AskMaster = "SENTINEL get-master-addr-by-name jobs";
+
+    private static readonly Uri Own = new("redis://10.0.0.1:6379");
+
+    private static readonly RedisLocations AtSecond = new(
+        HasView: true,
+        IsPrimaryLost: false,
+        Primary: "redis://10.0.0.2:6380",
+        Others: ["redis://10.0.0.2:6380", "redis://third.test:6379"]
+    );
+
+    private SlowStore _store = null!;
+
+    [Fact]
+    public async Task The_first_question_elects_and_a_node_without_an_address_names_that_of_the_connection()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        Assert.Null(server.Node.KnownView);
+
+        Assert.Equal($"[127.0.0.1 {server.Port}]", await client.AskAsync(AskMaster));
+
+        Assert.NotNull(server.Node.KnownView);
+    }
+
+    [Theory]
+    [InlineData(2, "", false)]
+    [InlineData(3, "%", true)]
+    public async Task Both_ports_name_the_primary_and_the_other_nodes(int protocol, string map, bool readsCopies)
+    {
+        await using TestServer server = await StartAsync(AtSecond);
+        using Wire client = await server.ConnectAsync(readsCopies);
+        await client.AskAsync($"HELLO {protocol}");
+
+        Assert.Equal(
+            [
+                "[10.0.0.2 6380]",
+                $"{map}[name jobs ip 10.0.0.2 port 6380 flags master num-other-sentinels 2]",
+                $"[{map}[name mymaster ip 10.0.0.2 port 6380 flags master num-other-sentinels 2]]",
+                $"[{map}[name 10.0.0.2:6380 ip 10.0.0.2 port 6380 flags sentinel num-other-sentinels 2] "
+                    + $"{map}[name third.test:6379 ip third.test port 6379 flags sentinel num-other-sentinels 2]]",
+                "[]",
+                "[]",
+                "[master :0 []]",
+            ],
+            await client.SendAsync(
+                AskMaster,
+                "SENTINEL master jobs",
+                "SENTINEL masters",
+                "SENTINEL sentinels jobs",
+                "SENTINEL replicas jobs",
+                "SENTINEL slaves jobs",
+                "ROLE"
+            )
+        );
+        Assert.All(
+            await client.SendAsync("SENTINEL failover jobs", "SENTINEL master", "SENTINEL masters jobs"),
+            static reply => Assert.StartsWith("-ERR unknown subcommand", reply, StringComparison.Ordinal)
+        );
+    }
+
+    [Theory]
+    [InlineData("redis://10.0.0.1:6379", "[10.0.0.1 6379]", false)]
+    [InlineData("redis://127.0.0.1:6381", "[127.1.2.3 6382]", true)]
+    public async Task Only_a_node_on_loopback_names_a_loopback_address(string own, string master, bool listsOther)
+    {
+        const string Local = "redis://127.1.2.3:6382";
+        await using TestServer server = await StartAsync(AtSecond with { Primary = Local, Others = [Local] }, own);
+        using Wire client = await server.ConnectAsync();
+
+        Assert.Equal(master, await client.AskAsync(AskMaster));
+        Assert.Equal(listsOther, await client.AskAsync("SENTINEL sentinels jobs") != "[]");
+    }
+
+    [Theory]
+    [InlineData("HELLO 3", "sentinel")]
+    [InlineData("CLIENT ID", "standalone")]
+    [InlineData("CONFIG GET databases", "standalone")]
+    public async Task Only_a_connection_that_begins_with_SENTINEL_is_in_that_mode(string first, string mode)
+    {
+        await using TestServer server = await StartAsync(AtSecond);
+        using Wire client = await server.ConnectAsync();
+
+        string[] replies = await client.SendAsync(first, "SENTINEL masters", "INFO server");
+
+        Assert.Contains($"redis_mode:{mode}\r\n", replies[^1], StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_subscriber_of_events_needs_no_primary_and_outlasts_the_other_subscribers()
+    {
+        var linkEnds = new TaskCompletionSource<MessageReply>();
+        int requests = 0;
+        await using TestServer server = await StartAsync(AtSecond, onExchange: _ =>
+            Interlocked.Increment(ref requests) == 1
+                ? Task.FromResult(new MessageReply(MessageOutcome.Done))
+                : linkEnds.Task
+        );
+        using Wire switches = await server.ConnectAsync();
+        using Wire states = await server.ConnectAsync();
+        using Wire mixed = await server.ConnectAsync();
+        Assert.Equal("[subscribe +switch-master :1]", await switches.AskAsync("SUBSCRIBE +switch-master"));
+        Assert.Equal("[psubscribe [-+]sdown :1]", await states.AskAsync("PSUBSCRIBE [-+]sdown"));
+        Assert.Equal(0, requests);
+        await mixed.SendAsync(AskMaster, "SUBSCRIBE +switch-master", "SUBSCRIBE news");
+
+        linkEnds.SetResult(new MessageReply(MessageOutcome.Gap));
+        Assert.Null(await mixed.ReadAsync());
+        _store.Locations = AtSecond with { Primary = null };
+
+        Assert.Equal(
+            [
+                "[message +switch-master mymaster 10.0.0.2 6380 10.0.0.1 6379]",
+                "[message +switch-master jobs 10.0.0.2 6380 10.0.0.1 6379]",
+            ],
+            await switches.ReadAsync(2)
+        );
+        Assert.Equal("[pmessage [-+]sdown -sdown master mymaster 10.0.0.1 6379]", await states.ReadAsync());
+    }
+
+    [Fact]
+    public async Task Events_are_sent_for_at_most_16_names()
+    {
+        await using TestServer server = await StartAsync(AtSecond);
+        using Wire client = await server.ConnectAsync();
+        await client.SendAsync(Enumerable.Range(0, 100).Select(static i => $"SENTINEL master name-{i}"));
+        await client.SendAsync("SUBSCRIBE +switch-master", "SUBSCRIBE -sdown");
+
+        _store.Locations = AtSecond with { Primary = null };
+
+        string[] events = await client.ReadAsync(17);
+        Assert.Equal(16, events.Count(static text => text.Contains("+switch-master", StringComparison.Ordinal)));
+    }
+
+    [Fact]
+    public async Task A_node_without_a_primary_names_none_and_disconnects_the_clients_of_one_port_once()
+    {
+        await using TestServer server = await StartAsync(AtSecond);
+        using Wire client = await server.ConnectAsync();
+        using Wire copies = await server.ConnectAsync(readsCopies: true);
+        using Wire subscriber = await server.ConnectAsync();
+        await Task.WhenAll(client.AskAsync("PING"), copies.AskAsync("PING"));
+        await subscriber.SendAsync("SUBSCRIBE +sdown", "SUBSCRIBE -sdown");
+
+        _store.Locations = AtSecond with { IsPrimaryLost = true };
+
+        Assert.Null(await client.ReadAsync());
+        Assert.Equal("[message +sdown master mymaster 10.0.0.2 6380]", await subscriber.ReadAsync());
+        using Wire later = await server.ConnectAsync();
+        Assert.Equal(
+            ["*-1", "[]"],
+            await later.SendAsync("SENTINEL get-master-addr-by-name mymaster", "SENTINEL masters")
+        );
+        Assert.StartsWith("-LOADING ", await later.AskAsync("SENTINEL master mymaster"), StringComparison.Ordinal);
+
+        // The event proves that the node has looked again.
+        _store.Locations = _store.Locations with { Primary = null };
+        Assert.Equal("[message +sdown master mymaster 10.0.0.1 6379]", await subscriber.ReadAsync());
+        _store.Locations = AtSecond;
+        Assert.Equal("[message -sdown master mymaster 10.0.0.2 6380]", await subscriber.ReadAsync());
+        Assert.Equal("+PONG", await later.AskAsync("PING"));
+        Assert.Equal("+PONG", await copies.AskAsync("PING"));
+    }
+
+    [Fact]
+    public async Task Any_token_may_ask_and_subscribe_but_none_may_publish_an_event()
+    {
+        using var tokens = new TokenFileFolder(
+            TokenFileFolder.Line("shop", "read", "s") + " shop/",
+            TokenFileFolder.Line("root", "admin", "a")
+        );
+        await using TestServer server = await TestServer.StartAsync(
+            options => options.TokensFile = TokensFile.Open(tokens.File),
+            announced: Own
+        );
+        using Wire client = await server.ConnectAsync();
+
+        Assert.StartsWith("-NOAUTH ", await client.AskAsync(AskMaster), StringComparison.Ordinal);
+        await client.AskAsync("AUTH a");
+        Assert.All(
+            await client.SendAsync("PUBLISH +switch-master x", "EVAL return(redis.call('publish','+sdown','x')) 0"),
+            static reply => Assert.Contains("reserved", reply, StringComparison.Ordinal)
+        );
+        Assert.Equal(
+            ["+OK", "[10.0.0.1 6379]", "[subscribe +switch-master :1]"],
+            await client.SendAsync("AUTH s", AskMaster, "SUBSCRIBE +switch-master")
+        );
+    }
+
+    [Fact]
+    public async Task A_gateway_names_itself_while_it_reaches_a_primary()
+    {
+        var gateway = new FakeCluster();
+        gateway.Backend.Announcer.StartOnce(new Uri("redis://[fd00::1]:6379"));
+        var client = new FakeListener(gateway.Backend);
+        Assert.Equal("*2 $7 fd00::1 $4 6379", await client.AskAsync(AskMaster));
+
+        gateway.HasLostPrimary = true;
+
+        Assert.Equal("_", await client.AskAsync(AskMaster));
+    }
+
+    private Task<TestServer> StartAsync(
+        RedisLocations locations,
+        string? own = null,
+        Func<MessageRequest, Task<MessageReply>>? onExchange = null
+    ) =>
+        TestServer.StartAsync(
+            store: node =>
+            {
+                _store = new SlowStore(node) { Locations = locations, OnExchange = onExchange };
+                return _store;
+            },
+            announced: own is null ? Own : new Uri(own)
+        );
+}
