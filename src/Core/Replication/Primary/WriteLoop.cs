@@ -41,6 +41,7 @@ internal sealed class WriteLoop(
     // The time for which eviction may delay a batch. It is longer if Redis commands would otherwise be refused.
     private static readonly TimeSpan MaxEvictionTime = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan MaxUrgentEvictionTime = TimeSpan.FromSeconds(1);
+    private const int MinUrgentEvictionSteps = 8; // so that a stall of the disk or the process causes no OOM
 
     private readonly WriteQueue _queue = new();
     private readonly AsyncCondition _changed = new();
@@ -238,15 +239,23 @@ internal sealed class WriteLoop(
     private async Task EvictAsync()
     {
         long beganAt = context.Time.GetTimestamp();
+        int steps = 0;
         while (primary.CanAcknowledgeWrites && await primary.Eviction.NextStepAsync() is { } step)
         {
+            MasterView view = primary.View;
             var write = new WaitingWrite(step, context.Instruments);
             await WriteBatchAsync([write]);
             WriteReply reply = await write.Reply;
             primary.Eviction.OnDone(reply);
-            TimeSpan maxTime = Usage.IsRedisQuotaReached ? MaxUrgentEvictionTime : MaxEvictionTime;
-            bool isTimeUp = !_queue.IsEmpty && context.Time.GetElapsedTime(beganAt) >= maxTime;
-            if (isTimeUp || reply.Status != WriteOutcome.Done)
+            steps++;
+
+            // A step that was refused because the view has changed is repeated. The next batch could get OOM otherwise.
+            bool hasFailed = reply.Status != WriteOutcome.Done && primary.View == view;
+            TimeSpan elapsed = context.Time.GetElapsedTime(beganAt);
+            bool isTimeUp = Usage.IsRedisQuotaReached
+                ? elapsed >= MaxUrgentEvictionTime && steps >= MinUrgentEvictionSteps
+                : elapsed >= MaxEvictionTime;
+            if (hasFailed || (isTimeUp && !_queue.IsEmpty))
             {
                 return;
             }

@@ -9,7 +9,7 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// Executes one SCAN, KEYS, RANDOMKEY or DBSIZE. The keys come from the primary, even on <c>Redis:CopiesPort</c>. If the
+/// Executes one SCAN, KEYS, RANDOMKEY or DBSIZE. Keys come from the primary, even on <c>Redis:CopiesPort</c>. If the
 /// client's access token is limited to a prefix, the client sees only the keys with that prefix. A stored key consists
 /// of the prefix of a database and the client's key, either plain or encoded; see <see cref="Databases"/>. Each command
 /// writes its reply, or returns the failure.
