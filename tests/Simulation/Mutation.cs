@@ -86,6 +86,9 @@ internal static class Mutation
             "DigestIgnoresPages" => () => new SimCluster(seed).RunCorruptingDisks(both: false, hitsPages: true),
             "PagePurgedAsRecord" or "RoleNotCheckedAfterThread" or "FailedPartNotUndone" => () =>
                 new SimCluster(seed).RunCollections(TimeSpan.FromSeconds(20)),
+            "WaiterAddedAfterAttempt" => () => new SimCluster(seed).RunHealthyQueues(TimeSpan.FromSeconds(10)),
+            "PopAbandonedAtTimeout" or "UnknownPopIsNil" or "ReceiptDeletedLater" => () =>
+                new SimCluster(seed).RunQueues(TimeSpan.FromSeconds(20)),
             _ when name.StartsWith("Commands", StringComparison.Ordinal) => () =>
                 new SimCluster(seed).RunCommands(TimeSpan.FromSeconds(20)),
             _ when name.StartsWith("Voters", StringComparison.Ordinal) => () =>

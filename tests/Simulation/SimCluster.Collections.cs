@@ -32,7 +32,7 @@ internal sealed partial class SimCluster
     }
 
     // Comes after all other checks, because it lets keys expire.
-    private void CheckCollections()
+    private void AwaitDueRows()
     {
         foreach (SimNode master in Masters)
         {
@@ -41,6 +41,11 @@ internal sealed partial class SimCluster
         }
 
         RunFor(DueRowTime);
+    }
+
+    private void CheckCollections()
+    {
+        AwaitDueRows();
         foreach (SimNode master in Masters)
         {
             new SimTrees(_pump, master.Disk).Check();

@@ -46,7 +46,6 @@ internal sealed partial class SimCluster
         LocalMaxBytes = LocalMaxBytes,
         IdempotencyRetention = SimBank.Retention,
         ShortIdempotencyRetention = SimBank.ShortRetention,
-        Commands = new CommandEvaluator(SimCollectionClients.PageBytes),
     };
 
     private readonly ILogger _log;
@@ -82,6 +81,9 @@ internal sealed partial class SimCluster
         Bank = new SimBank(_pump, Nodes, _history);
         RedisClients = new SimRedisClients(_pump, Nodes, _history);
         CollectionClients = new SimCollectionClients(_pump, Nodes, RedisClients);
+        var receipts = new SimReceipts(new CommandEvaluator(SimCollectionClients.PageBytes), _applied);
+        _settings = _settings with { Commands = receipts };
+        QueueClients = new SimQueueClients(_pump, Nodes, receipts, _timeline);
 
         // Watch all keys, the expiring ones, and the others without their values.
         ChangeFilter[] filters = [default, SimClients.ExpiringKeys, SimClients.LastingKeys with { OmitsValues = true }];
@@ -128,6 +130,8 @@ internal sealed partial class SimCluster
     public SimRedisClients RedisClients { get; }
 
     public SimCollectionClients CollectionClients { get; }
+
+    public SimQueueClients QueueClients { get; }
 
     public SimViewStorage Storage { get; }
 
@@ -251,6 +255,7 @@ internal sealed partial class SimCluster
         Bank.IsStopped = true;
         RedisClients.IsStopped = true;
         CollectionClients.IsStopped = true;
+        QueueClients.IsStopped = true;
         _pump.RunUntil(faultDuration + Recovery + Settling);
         CheckRecovered(faultDuration);
         var checks = new SimChecks(_pump, _applied, _history, _timeline);
@@ -349,7 +354,14 @@ internal sealed partial class SimCluster
     }
 
     private void Start(SimNode node) =>
-        node.Start(_settings with { IsEligible = !_ineligible.Contains(node.Name) }, _registryNames);
+        node.Start(
+            _settings with
+            {
+                IsEligible = !_ineligible.Contains(node.Name),
+                RedisUrl = $"redis://{node.Name}:6379",
+            },
+            _registryNames
+        );
 
     // Like the supervisor of a real node: starts a new process, which reopens the store.
     private void OnFailed(SimNode node, Exception reason)

@@ -12,6 +12,9 @@ internal sealed class SimCommandThread(Pump pump, TimeProvider time) : ICommandT
     private const int MaxLongDelayMilliseconds = 400;
     private const int MaxShortDelayMilliseconds = 3;
 
+    /// <summary>True if a few batches take as long as a bad script.</summary>
+    public bool HasLongDelays { get; set; } = true;
+
     public async Task RunAsync(Action evaluate, CommandClock clock)
     {
         await DelayAsync();
@@ -21,7 +24,8 @@ internal sealed class SimCommandThread(Pump pump, TimeProvider time) : ICommandT
 
     private Task DelayAsync()
     {
-        int max = pump.Random.NextDouble() < LongDelays ? MaxLongDelayMilliseconds : MaxShortDelayMilliseconds;
+        bool isLong = HasLongDelays && pump.Random.NextDouble() < LongDelays;
+        int max = isLong ? MaxLongDelayMilliseconds : MaxShortDelayMilliseconds;
         return Task.Delay(TimeSpan.FromMilliseconds(pump.Random.Next(max)), time);
     }
 }

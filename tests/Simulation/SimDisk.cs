@@ -195,10 +195,14 @@ internal sealed class AppliedLog(bool versionsAreUnique)
     /// <summary>The keys that were written or asked for.</summary>
     public IEnumerable<string> Keys => _byKey.Keys;
 
+    /// <summary>The highest sequence of all entries.</summary>
+    public long LastSequence { get; private set; }
+
     public void Record(Guid history, Batch batch)
     {
         foreach (Entry entry in batch.Entries)
         {
+            LastSequence = Math.Max(LastSequence, entry.Version.Sequence);
             if (_entries.TryAdd((history, entry.Version.Sequence), entry))
             {
                 if (

@@ -30,6 +30,8 @@ internal sealed partial class SimFaults(
         storage.LostReplyRate = 0.02;
         storage.ViewStored += OnView;
         cluster.Clients.WriteAcknowledged = OnAcknowledged;
+        cluster.QueueClients.Popped = node => InterruptJob(node, probability: 0.03, TimeSpan.Zero);
+        cluster.QueueClients.Receipts.Swept = OnReceiptSwept;
         pump.Schedule(TimeSpan.FromSeconds(1), InjectNext);
         pump.Schedule(TimeSpan.FromSeconds(1), InjectNextAtGateway);
         (storage as SimVoters)?.Disturb(until);
@@ -108,6 +110,33 @@ internal sealed partial class SimFaults(
             cluster.Kill(primary, TimeSpan.FromMilliseconds(pump.Pick([700, 4000])));
         }
     }
+
+    private void OnReceiptSwept()
+    {
+        if (storage.View is { } view)
+        {
+            InterruptJob(cluster.GetNode(view.Primary.Name), probability: 0.3, TimeSpan.FromMilliseconds(10));
+        }
+    }
+
+    // Kills or pauses a node that is handing a job to a worker, or back to its queue.
+    private void InterruptJob(SimNode node, double probability, TimeSpan meanDelay) =>
+        pump.Schedule(pump.Exponential(meanDelay), () =>
+        {
+            if (pump.Elapsed >= _until || pump.Elapsed < _quietUntil || pump.Random.NextDouble() >= probability)
+            {
+                return;
+            }
+
+            if (pump.Random.Next(3) == 0)
+            {
+                Pause(node.Scheduler);
+            }
+            else
+            {
+                Crash(node);
+            }
+        });
 
     private void InjectUnlessQuiet()
     {

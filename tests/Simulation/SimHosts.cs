@@ -30,6 +30,11 @@ internal sealed class SimNode(
 
     public bool IsUp => Service is not null;
 
+    /// <summary>The clock of the current process.</summary>
+    public SimClock Clock => _clock!;
+
+    public SimCommandThread CommandThread { get; private set; } = null!;
+
     /// <inheritdoc cref="SimOptions.MaxDrift"/>
     public double MaxDrift { get; init; } = SimClock.MaxDrift;
 
@@ -80,11 +85,12 @@ internal sealed class SimNode(
         }
 
         _store = new SimStore(_disk, Pump, _clock) { HistoryStarted = timeline.OnHistoryStarted, Stores = _quarantine };
+        CommandThread = new SimCommandThread(Pump, _clock);
         var node = new Node(
             settings with
             {
                 Name = Name,
-                CommandThread = new SimCommandThread(Pump, _clock),
+                CommandThread = CommandThread,
             },
             _store,
             new SimTransport(network, this, registries),

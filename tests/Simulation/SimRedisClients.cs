@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
-using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
@@ -74,28 +73,17 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     {
         var clock = new SimClock(pump, (SimScheduler)TaskScheduler.Current, 1, TimeSpan.Zero);
         var backend = new Backend(node, clock, pump.Random, NullLogger.Instance, maxValueBytes);
-        return SendAsync(new Session(backend, new Client(), readsCopies: false), commands);
+        return SendAsync(new Session(backend, new SimClient(), readsCopies: false), commands);
     }
 
-    private static long NumberOf(string reply) =>
-        reply.Length == 0 ? 0 : long.Parse(reply.TrimStart(':'), CultureInfo.InvariantCulture);
+    /// <summary>Splits a command at its spaces.</summary>
+    public static RespRequest RequestOf(string command) =>
+        new([.. command.Split(' ').Select(Encoding.ASCII.GetBytes)], command.Length);
 
-    // Returns the lines of the replies without the lengths of values; an empty one for a missing value.
-    private static async Task<string[]> SendAsync(Session session, params string[] commands)
+    /// <summary>Returns the lines of replies without the lengths of values; an empty one for a missing value.</summary>
+    public static string[] LinesOf(byte[] replies)
     {
-        foreach (string command in commands)
-        {
-            session.Add(new RespRequest([.. command.Split(' ').Select(Encoding.ASCII.GetBytes)], command.Length));
-        }
-
-        while (session.HasCommands)
-        {
-            await session.ExecuteAsync();
-        }
-
-        IEnumerable<string> lines = Encoding
-            .ASCII.GetString(session.Replies.Take())
-            .Split("\r\n", StringSplitOptions.RemoveEmptyEntries);
+        string[] lines = Encoding.ASCII.GetString(replies).Split("\r\n", StringSplitOptions.RemoveEmptyEntries);
         return
         [
             .. lines
@@ -104,10 +92,28 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         ];
     }
 
+    private static long NumberOf(string reply) =>
+        reply.Length == 0 ? 0 : long.Parse(reply.TrimStart(':'), CultureInfo.InvariantCulture);
+
+    private static async Task<string[]> SendAsync(Session session, params string[] commands)
+    {
+        foreach (string command in commands)
+        {
+            session.Add(RequestOf(command));
+        }
+
+        while (session.HasCommands)
+        {
+            await session.ExecuteAsync();
+        }
+
+        return LinesOf(session.Replies.Take());
+    }
+
     private Task RunSessionAsync(Backend backend, int number)
     {
         // Some clients close their connection at once. The runs of the others must not be lost or done twice then.
-        var client = new Client { Disconnected = new CancellationToken(canceled: pump.Random.Next(5) == 0) };
+        var client = new SimClient(new CancellationToken(canceled: pump.Random.Next(5) == 0));
         string key = $"number-{pump.Now / KeyLifetime.Ticks}";
         int kind = pump.Random.Next(10);
         var session = new Session(backend, client, readsCopies: kind >= 2);
@@ -239,38 +245,5 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         }
 
         return error is null;
-    }
-
-    private sealed class Client : IClient
-    {
-        public string Address => "";
-
-        public Rights Rights => Rights.Admin;
-
-        public string AllowedKeyPrefix => "";
-
-        public bool RequiresToken => false;
-
-        public CancellationToken Disconnected { get; init; }
-
-        public bool TryAuthenticate(string name, string token) => true;
-
-        public void LogOut() { }
-
-        public bool TryHoldReplies(int totalBytes) => true;
-
-        public bool TryHoldCommands(int totalBytes) => true;
-
-        public bool TryBecomeSubscriber() => false;
-
-        public void OnCommand(CommandInfo info, string[] keys, Failure? failure, bool isForwarded) { }
-
-        public void OnSetupFailed(string error) => throw new InvalidOperationException(error);
-
-        public void TakeArrivedCommands() { }
-
-        public void Disconnect() => throw new InvalidOperationException("these clients get no pushes");
-
-        public ValueTask YieldAsync() => default;
     }
 }

@@ -63,7 +63,7 @@ internal sealed class BlockingRoute(
             timeout,
             Timeout.InfiniteTimeSpan
         );
-        Task earlierTurn = backend.Waiters.Add(waiter) ?? Task.CompletedTask;
+        Task earlierTurn = backend.Waiters.AddAsync(waiter);
         try
         {
             await earlierTurn

@@ -101,10 +101,10 @@ internal sealed class Waiters(TimeProvider time)
     }
 
     /// <summary>Adds a waiter. Do this before its first attempt. Otherwise it could miss a change.</summary>
-    /// <returns>The turn of a blocked rival that was just woken, and so must try first; or null.</returns>
-    public Task? Add(Waiter waiter)
+    /// <returns>Ends after the turn of a blocked rival that was just woken, and so must try first.</returns>
+    public async Task AddAsync(Waiter waiter)
     {
-        Task? earlierTurn = null;
+        Task earlierTurn = Task.CompletedTask;
         lock (_lock)
         {
             foreach (string key in waiter.Keys)
@@ -119,7 +119,8 @@ internal sealed class Waiters(TimeProvider time)
             }
         }
 
-        return earlierTurn;
+        // Returns to the caller's scheduler. A timed wait for the turn itself would use the thread pool.
+        await earlierTurn;
     }
 
     /// <summary>Counts a waiter as blocked, after an attempt without a reply.</summary>
