@@ -25,6 +25,10 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     [InlineData("ioredis.js", "conflict: null\ntransaction: [[null,3],[null,\"ab\"]]")]
     [InlineData("connect-redis.js", "ann /cart: 2\nstored: [1,2]")]
     [InlineData("rate-limit-redis.js", "at once: [200,200,200,429,429]\nother key: 200\nstored: [4,true]\nreset: 200")]
+    [InlineData(
+        "bullmq-jobs.js",
+        "waiting: 5000\nresult: 5\ndelayed: 7 true\nattempts: 2\nworkers: 1\nran: 5000 5000\nleft: 0 0 0 0"
+    )]
     public async Task A_program_for_Node_prints_the_same(string script, string expected)
     {
         await SkipWithoutAsync("npm", "--version");
@@ -41,6 +45,16 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         "extend: True True\nreacquire: True True\nrelease: False True\nnot owned: extend b'other'"
     )]
     [InlineData("flask-caching.py", "redis, flask_caching", "cleared: True False call 5")]
+    [InlineData(
+        "celery-jobs.py",
+        "celery",
+        "waiting: 5000\nresult: 5 10\ndelayed: 7 True\nattempts: 2\nworkers: 12\nran: 5000 5000\nleft: 0 0"
+    )]
+    [InlineData(
+        "rq-jobs.py",
+        "rq",
+        "waiting: 5000\nresult: 5\ndelayed: 7 True\nattempts: 2\nworkers: 50\nran: 5000 5000\nleft: 0 0 0"
+    )]
     public async Task A_program_for_Python_prints_the_same(string script, string modules, string expected)
     {
         await SkipWithoutAsync(Python, "-c", $"import {modules}");
@@ -109,48 +123,26 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         "silos: Active Active\nregistered: True\nunregistered: True\nactivated again: True True\n"
             + "reminded: tea 1\nreminder removed: 0\ncleared: 0\nsilos: Active Dead"
     )]
+    [InlineData(
+        10,
+        "hangfire",
+        "waiting: 5000\nresult: 5 10\ndelayed: 7 True\nattempts: 2\nfailed: 1 out of tea\nrecurring: 1 0\n"
+            + "ran: 5001 5001\nleft: 0 0 0"
+    )]
     public async Task A_program_for_ASP_NET_prints_the_same(int version, string scenario, string expected)
     {
         await SkipWithoutAsync("redis-server", "--version");
         await CompareAsync([.. RedisSite.Command(version), scenario], servers.Node, expected);
     }
 
-    /// <summary>They run at once, because each spends much of its time waiting.</summary>
     [SkippableFact]
-    public async Task The_job_queues_print_the_same()
+    public async Task Sidekiq_prints_the_same()
     {
         await SkipWithoutAsync("sidekiq", "--version");
-        await SkipWithoutAsync(Python, "-c", "import celery, rq");
-        await SkipWithoutAsync("npm", "--version");
-        (int exitCode, string output) = await servers.NodePackages;
-        Assert.True(exitCode == 0, output);
-        await Task.WhenAll(
-            CompareAsync(
-                ["ruby", "sidekiq-jobs.rb"],
-                servers.Node,
-                "waiting: 5001\nresult: 5\ndelayed: 7 true\nattempts: 2\nworkers: 1\nran: 5000 5000\nleft: 0 0 0 0"
-            ),
-            CompareAsync(
-                [Python, "celery-jobs.py"],
-                servers.Node,
-                "waiting: 5000\nresult: 5 10\ndelayed: 7 True\nattempts: 2\nworkers: 12\nran: 5000 5000\nleft: 0 0"
-            ),
-            CompareAsync(
-                [Python, "rq-jobs.py"],
-                servers.Node,
-                "waiting: 5000\nresult: 5\ndelayed: 7 True\nattempts: 2\nworkers: 50\nran: 5000 5000\nleft: 0 0 0"
-            ),
-            CompareAsync(
-                ["node", "bullmq-jobs.js"],
-                servers.Node,
-                "waiting: 5000\nresult: 5\ndelayed: 7 true\nattempts: 2\nworkers: 1\nran: 5000 5000\nleft: 0 0 0 0"
-            ),
-            CompareAsync(
-                [.. RedisSite.Command(10), "hangfire"],
-                servers.Node,
-                "waiting: 5000\nresult: 5 10\ndelayed: 7 True\nattempts: 2\nfailed: 1 out of tea\nrecurring: 1 0\n"
-                    + "ran: 5001 5001\nleft: 0 0 0"
-            )
+        await CompareAsync(
+            ["ruby", "sidekiq-jobs.rb"],
+            servers.Node,
+            "waiting: 5001\nresult: 5\ndelayed: 7 true\nattempts: 2\nworkers: 1\nran: 5000 5000\nleft: 0 0 0 0"
         );
     }
 
@@ -299,7 +291,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         async Task<string> RunAsync(IPEndPoint server)
         {
             // The timeout also ends a program's workers. Without nice, so many workers would starve the nodes.
-            string[] limit = ["timeout", "--signal=KILL", $"{ProgramDeadline.TotalSeconds}", "nice"];
+            string[] limit = ["timeout", "--signal=KILL", $"{ProgramDeadline.TotalSeconds}", "nice", "-n", "19"];
             (int exitCode, string output) = await ChildProcess.RunAsync(
                 servers.Scripts,
                 [.. limit, .. command, $"{server.Address}", $"{server.Port}"],
