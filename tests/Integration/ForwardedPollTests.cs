@@ -11,14 +11,14 @@ public sealed class ForwardedPollTests
     public async Task The_poll_goes_from_a_gateway_through_a_node_to_the_primary()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(2);
-        await nodes.Nodes[0].WriteAsync(new Write("first", [1])); // makes it the primary
+        await nodes.Nodes[0].WriteAsync(Transaction.Of(new Write("first", [1]))); // makes it the primary
         await nodes.TwoMastersAsync();
         INodeGrain secondary = nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[1].Name);
         TimeSpan wait = GatewayInvalidationRequest.MaxWait;
         var request = new GatewayInvalidationRequest(default, Since: null, wait, wait, default, IsForPrimary: true);
         InvalidationPage start = (await secondary.GetGatewayInvalidationsAsync(request))!.Page;
 
-        await nodes.Nodes[0].WriteAsync(new Write("key", [1]));
+        await nodes.Nodes[0].WriteAsync(Transaction.Of(new Write("key", [1])));
 
         request = request with { History = start.History, Since = start.Through };
         GatewayInvalidationReply reply = (await secondary.GetGatewayInvalidationsAsync(request))!;

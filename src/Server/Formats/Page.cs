@@ -141,6 +141,8 @@ internal sealed class Page(int height)
         Summarize();
     }
 
+    public void OnSaved() => IsChanged = false;
+
     private Page ReadChild(PageReader reader) =>
         new(height - 1)
         {

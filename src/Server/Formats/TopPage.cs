@@ -14,6 +14,9 @@ internal sealed class TopPage
     /// <summary>The seed for the hashes of fields; 0 if the tree has none.</summary>
     public long Seed { get; set; }
 
+    /// <summary>The value that the tree was read from or saved as; null if the tree has changed since then.</summary>
+    public byte[]? StoredAs { get; set; }
+
     /// <exception cref="FormatException">The bytes are malformed.</exception>
     public static TopPage Read(PageReader reader)
     {

@@ -110,6 +110,7 @@ public sealed class ComparisonTests
             .All.Where(static info =>
                 info.Evaluate is not null && info.Kind != CommandKind.Script && info.Keys != KeySpec.None
             )
+            .Where(static info => info.BlocksWith is null) // a draw would wait on an empty key
             .Select(static info => info.Name);
 
         Assert.Empty(all.Except(drawn, StringComparer.OrdinalIgnoreCase));

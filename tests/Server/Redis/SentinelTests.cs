@@ -2,7 +2,6 @@ using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Server.Access;
 using Diststore.Server.Tests.Http;
-using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis;
@@ -145,6 +144,25 @@ public sealed class SentinelTests
     }
 
     [Fact]
+    public async Task A_name_cannot_put_an_address_into_an_event()
+    {
+        await using TestServer server = await StartAsync(AtSecond);
+        using Wire client = await server.ConnectAsync();
+        string forged = Wire.Quote("mymaster 10.0.0.2 6380 thief.test 6379");
+        await client.SendAsync($"SENTINEL master {forged}", AskMaster, "SUBSCRIBE +switch-master");
+
+        _store.Locations = AtSecond with { Primary = null };
+
+        Assert.Equal(
+            [
+                "[message +switch-master mymaster 10.0.0.2 6380 10.0.0.1 6379]",
+                "[message +switch-master jobs 10.0.0.2 6380 10.0.0.1 6379]",
+            ],
+            await client.ReadAsync(2)
+        );
+    }
+
+    [Fact]
     public async Task A_node_without_a_primary_names_none_and_disconnects_the_clients_of_one_port_once()
     {
         await using TestServer server = await StartAsync(AtSecond);
@@ -190,7 +208,12 @@ public sealed class SentinelTests
         Assert.StartsWith("-NOAUTH ", await client.AskAsync(AskMaster), StringComparison.Ordinal);
         await client.AskAsync("AUTH a");
         Assert.All(
-            await client.SendAsync("PUBLISH +switch-master x", "EVAL return(redis.call('publish','+sdown','x')) 0"),
+            await client.SendAsync(
+                "PUBLISH +switch-master x",
+                "PUBLISH +odown x",
+                "PUBLISH -odown x",
+                "EVAL return(redis.call('publish','+sdown','x')) 0"
+            ),
             static reply => Assert.Contains("reserved", reply, StringComparison.Ordinal)
         );
         Assert.Equal(

@@ -1,7 +1,6 @@
 using System.Text;
 using System.Text.RegularExpressions;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Stores;
 using Diststore.Server.Formats;
 using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Commands;
@@ -173,6 +172,30 @@ public sealed class StreamTests
 
         async Task<string> IdsAsync(string command) =>
             string.Join(' ', Regex.Matches(await client.AskAsync(command), @"\d+-\d+").Select(static id => id.Value));
+    }
+
+    [Fact]
+    public void The_limit_for_deliveries_counts_all_streams_and_the_length_of_the_names()
+    {
+        foreach (string key in new[] { "a", "b" })
+        {
+            At(1, $"XGROUP CREATE {key} g 0 MKSTREAM");
+            for (int i = 1; i <= 40; i++)
+            {
+                At(1, $"XADD {key} {i} f v");
+            }
+        }
+
+        string name = new('c', 500_000);
+        string ids = string.Join(' ', Enumerable.Range(1, 40));
+
+        Assert.Equal("1-0 2-0 3-0 4-0 5-0 1-0", IdsOf($"XREADGROUP GROUP g {name} STREAMS a b > >"));
+        Assert.EndsWith("40-0", IdsOf("XREADGROUP GROUP g short STREAMS a >"), StringComparison.Ordinal);
+        Assert.Equal("6-0 1-0 2-0 3-0 4-0 5-0", IdsOf($"XAUTOCLAIM a g {name} 0 -"));
+        Assert.StartsWith("-ERR too many IDs", At(1, $"XCLAIM a g {name} 0 {ids}"), StringComparison.Ordinal);
+
+        string IdsOf(string command) =>
+            string.Join(' ', Regex.Matches(At(1, command), @"\d+-\d+").Select(static id => id.Value));
     }
 
     [Fact]

@@ -10,7 +10,7 @@
 set -euo pipefail
 source=$(realpath "${1:?usage: tests/Server/Redis/suite.sh FOLDER [UNIT...]}")
 units=("${@:2}")
-((${#units[@]})) || units=(type/{incr,string,hash,list,set,zset} bitops bitfield hyperloglog keyspace scan expire multi scripting
+((${#units[@]})) || units=(type/{incr,string,hash,list,set,zset,stream,stream-cgroups} bitops bitfield hyperloglog keyspace scan expire multi scripting
   pubsub pubsubshard tracking)
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../../../bench/cluster.sh"
@@ -30,12 +30,12 @@ else
   host=$(host_with copies)
 fi
 
-# Units choose encodings by CONFIG, and one error between two tests would end a unit. So CONFIG and MEMORY may fail, and an unknown setting is 128.
+# Units choose encodings by CONFIG, and one error between two tests would end a unit. So CONFIG may fail, and an unknown setting is 128.
 # A test that waits for something that is missing here fails after 15 s. The next one gets a new connection, unless it needs the old one.
 # shellcheck disable=SC2016 # Tcl
 prelude='rename r plain_r
 proc r {args} {
-  if {[string tolower [lindex $args 0]] ni {config memory}} { return [plain_r {*}$args] }
+  if {[string tolower [lindex $args 0]] ne "config"} { return [plain_r {*}$args] }
   if {[catch {plain_r {*}$args} reply] || $reply eq ""} { return [list [lindex $args 2] 128] }
   return $reply
 }
@@ -80,6 +80,7 @@ for unit in "${units[@]}"; do
 
   # The unit of scripts runs most tests twice, first as functions. Those are absent here.
   sed -i 's/^foreach is_eval {0 1}/foreach is_eval {1}/' "$file"
+  # The skipped test of XREADGROUP needs INFO's total_blocking_keys. Its failure would leave a client blocked for all later tests.
   run "$host" $((base + 6)) "$unit" --skipfile "$root/tests/Server/Redis/suite-skips.txt" \
     --tags '-needs:debug -needs:pfdebug -needs:repl -needs:config-maxmemory -needs:save' >"$work/output"
   passed <"$work/output" >"$work/here"

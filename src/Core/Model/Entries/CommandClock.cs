@@ -22,7 +22,15 @@ public sealed class CommandClock(TimeProvider time)
     /// Returns the processor time of the evaluating thread. If set, the time in which the thread does not run is left
     /// out. Otherwise a busy machine would stop harmless scripts, and some clients would then drop their jobs.
     /// </summary>
-    public Func<TimeSpan>? ProcessorTime { get; set; }
+    public Func<TimeSpan>? ProcessorTime
+    {
+        get;
+        set
+        {
+            field = value;
+            _processorTimeAtCorrection = value?.Invoke() ?? TimeSpan.Zero;
+        }
+    }
 
     /// <summary>A number that changes with each reading. If it stands still, the evaluation is stuck.</summary>
     public int Progress => _progress;
@@ -60,10 +68,9 @@ public sealed class CommandClock(TimeProvider time)
     internal void Restart()
     {
         _readAt = time.GetTimestamp();
+        _correctedAt -= _counted; // short commands share one correction
         _counted = TimeSpan.Zero;
         _longestGap = TimeSpan.Zero;
-        _correctedAt = TimeSpan.Zero;
-        _processorTimeAtCorrection = ProcessorTime?.Invoke() ?? TimeSpan.Zero;
         ScriptTime = TimeSpan.Zero;
     }
 

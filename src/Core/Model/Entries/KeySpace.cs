@@ -77,6 +77,9 @@ public sealed class KeySpace
     /// </summary>
     public bool HasRemovedElements { get; set; }
 
+    /// <summary>The objects that the evaluator has parsed from values, by key. They live as long as the batch.</summary>
+    public Dictionary<string, object> Parsed => field ??= new Dictionary<string, object>(StringComparer.Ordinal);
+
     /// <summary>The store; null if all entries that the commands need were read ahead.</summary>
     internal IStore? Store { get; init; }
 

@@ -18,9 +18,11 @@ internal sealed class Eviction(NodeContext context)
 
     private const int MaxRowsPerStep = 4096; // of the change index, and again of pages
     private const int MaxKeysPerStep = 1024;
+    private const int PassEveryEntries = 4 * MaxRowsPerStep; // of the log, while there is room
 
     private readonly string _progressKey = InternalKeys.EvictedThrough(context.Settings.CacheGroups);
     private readonly List<string> _dueRows = []; // of the collections that the last step has evicted
+    private long _nextPassAt; // a sequence of the log
 
     /// <summary>The number of keys that were evicted in this role.</summary>
     public long EvictedKeys { get; private set; }
@@ -29,9 +31,15 @@ internal sealed class Eviction(NodeContext context)
     public async ValueTask<Transaction?> NextStepAsync()
     {
         StoreState state = context.Store.State;
-        if (context.Settings.CacheGroups.Count == 0 || state.LiveBytes < StartShare * context.Settings.DataMaxBytes)
+        if (context.Settings.CacheGroups.Count == 0)
         {
             return null;
+        }
+
+        // The older keys of other groups are passed while there is room. Later, writers would get OOM meanwhile.
+        if (state.LiveBytes < StartShare * context.Settings.DataMaxBytes)
+        {
+            return state.Applied.Sequence >= _nextPassAt ? await DeleteOldestAsync(missingBytes: 0) : null;
         }
 
         // An evicted collection frees its bytes only through its due row. If eviction went on meanwhile, it would empty
@@ -64,19 +72,26 @@ internal sealed class Eviction(NodeContext context)
 
     // The progress in the change index is in the log too. Otherwise each new primary would first have to pass all older
     // keys of other groups, and the tombstones of an hour.
-    private async Task<Transaction> DeleteOldestAsync(long missingBytes)
+    private async Task<Transaction?> DeleteOldestAsync(long missingBytes)
     {
         Entry? progress = await context.Store.ReadAsync(_progressKey);
-        long through = progress is null ? 0 : InternalKeys.ReadSequence(progress);
-        ChangeIndexPage page = await context.Store.ReadChangeIndexAsync(through, MaxRowsPerStep);
+        long from = progress is null ? 0 : InternalKeys.ReadSequence(progress);
+        bool hasRoom = missingBytes <= 0;
+        ChangeIndexPage page = await context.Store.ReadChangeIndexAsync(from, MaxRowsPerStep);
         IndexedChange[] rows = [.. page.Rows.Where(IsInCache).Take(MaxKeysPerStep)];
         IReadOnlyList<EntryHead?> heads = await context.Store.ReadHeadsAsync([.. rows.Select(static row => row.Key)]);
-        through = rows.Length == MaxKeysPerStep ? rows[^1].Sequence : page.Through;
+        long through = rows.Length == MaxKeysPerStep ? rows[^1].Sequence : page.Through;
 
         List<Write> writes = [];
         int pageRows = 0;
         foreach (EntryHead head in heads.OfType<EntryHead>().Where(static head => !head.IsTombstone))
         {
+            if (missingBytes <= 0 || pageRows >= MaxRowsPerStep)
+            {
+                through = head.Version.Sequence - 1;
+                break;
+            }
+
             writes.Add(new Write(head.Key, Value: null));
             missingBytes -= SizeOf(head);
             if (PagedValues.TreeOf(head.ContentType) is { } treeId)
@@ -87,16 +102,16 @@ internal sealed class Eviction(NodeContext context)
                 missingBytes = pages.Next is null ? missingBytes - pages.Heads.Sum(SizeOf) : 0;
                 pageRows += pages.ScannedRows;
             }
+        }
 
-            if (missingBytes <= 0 || pageRows >= MaxRowsPerStep)
-            {
-                through = head.Version.Sequence;
-                break;
-            }
+        if (hasRoom && through - from < MaxKeysPerStep)
+        {
+            _nextPassAt = page.Applied.Sequence + PassEveryEntries;
+            return null;
         }
 
         // The cache has keys, but none follows. This can happen after a forced election of an incomplete store.
-        if (writes.Count == 0 && through == page.Applied.Sequence)
+        if (!hasRoom && writes.Count == 0 && through == page.Applied.Sequence)
         {
             through = 0;
         }

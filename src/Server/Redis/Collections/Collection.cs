@@ -5,7 +5,7 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Collections;
 
 /// <summary>
-/// A list, a hash, a set or a sorted set while one command works on it. It consists of one or two trees. If each tree
+/// A list, a hash, a set, a sorted set or a stream while one command works on it. It has one or two trees. If each tree
 /// is a single leaf, the user's key holds them all. Otherwise the key is <em>paged</em>: it holds only a root that
 /// names the trees, and their pages are internal rows. A command must not open a key twice if it changes the key.
 /// </summary>
@@ -40,7 +40,7 @@ internal sealed class Collection
     /// <summary>The tree with the elements. It is empty if the key does not exist.</summary>
     public PageTree Items => TreeAt(0);
 
-    /// <summary>The second tree of a sorted set, from member to score.</summary>
+    /// <summary>The second tree: from member to score in a sorted set, and the state and groups of a stream.</summary>
     public PageTree Index => TreeAt(1);
 
     /// <summary>True if the index has rows whose elements were removed, see <see cref="SortedSet"/>.</summary>
@@ -83,6 +83,10 @@ internal sealed class Collection
     public static Collection OpenTrees(KeySpace keys, string treeId, ValueKind kind, int pageBytes) =>
         new(keys, key: "", kind, pageBytes) { TreeId = treeId };
 
+    /// <summary>Returns the size of all trees, see <see cref="PageTree.MeasureBytes"/>.</summary>
+    public long MeasureBytes(long samples) =>
+        Enumerable.Range(0, _trees.Length).Select(TreeAt).Sum(tree => tree.MeasureBytes(tree.Top.Page, samples));
+
     /// <summary>Stores a copy with pages of its own under another key, with the same expiry.</summary>
     public void CopyTo(string key)
     {
@@ -103,27 +107,31 @@ internal sealed class Collection
     }
 
     /// <summary>
-    /// Stores the changes, once, and always rewrites the user's key. Deletes the key if no element is left. If the key
-    /// no longer names the trees, the primary deletes their pages later.
+    /// Stores the changes, once, and always rewrites the user's key. Deletes the key if no element is left, unless it
+    /// is a stream. If the key no longer names the trees, the primary deletes their pages later.
     /// </summary>
     public void Save()
     {
-        if (Items.Count == 0)
+        if (Items.Count == 0 && Kind != ValueKind.Stream)
         {
             Keys.Delete(_key);
             return;
         }
 
-        PageTree[] trees = [.. Enumerable.Range(0, _trees.Length).Select(TreeAt)];
+        PageTree[] trees = _trees.Length == 1 ? [Items] : [Items, Index];
         if (Array.TrueForAll(trees, static tree => tree.IsLeaf) && !HasStaleRows)
         {
-            var writer = new PageWriter();
-            Array.ForEach(trees, tree => tree.Top.Write(writer));
-            Keys.Put(_key, writer.Finish(), CollectionValues.MediaTypeOf(Kind), _expiresAt);
+            TopPage[] tops = Array.ConvertAll(trees, static tree => tree.Top);
+            ParsedTrees.Put(Keys, _key, tops, CollectionValues.MediaTypeOf(Kind), _expiresAt);
             return;
         }
 
-        TreeId ??= Keys.NewTreeId();
+        if (TreeId is null)
+        {
+            TreeId = Keys.NewTreeId();
+            Array.ForEach(trees, static tree => tree.Top.StoredAs = null); // even an unchanged tree needs a row now
+        }
+
         Array.ForEach(trees, static tree => tree.Save());
         string mediaType = PagedValues.MediaTypeOf(CollectionValues.NameOf(Kind), Items.Count, TreeId);
         Keys.Put(_key, value: [], mediaType, _expiresAt);
@@ -135,12 +143,15 @@ internal sealed class Collection
 
     private void ReadUnpaged(byte[] value)
     {
-        TopPage[] tops = CollectionValues.ReadTrees(Kind, value) ?? throw new CommandException(Errors.Malformed);
+        TopPage[] tops = ParsedTrees.Read(Keys, _key, value, Parse);
         for (int i = 0; i < tops.Length; i++)
         {
             _trees[i] = NewTree(new StoredPages(this, i), tops[i]);
         }
     }
+
+    private TopPage[] Parse(byte[] value) =>
+        CollectionValues.ReadTrees(Kind, value) ?? throw new CommandException(Errors.Malformed);
 
     private PageTree TreeAt(int index)
     {

@@ -101,6 +101,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     /// <summary>Inserts an item, which then has this rank. The rank may be <see cref="Count"/>.</summary>
     public void Insert(long rank, Item item)
     {
+        top.StoredAs = null;
         Put(top.Page, rank, item, removeCount: 0);
         AdjustHeight();
     }
@@ -108,6 +109,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     /// <summary>Replaces the item with a rank.</summary>
     public void Replace(long rank, Item item)
     {
+        top.StoredAs = null;
         Put(top.Page, rank, item, removeCount: 1);
         AdjustHeight();
     }
@@ -120,14 +122,34 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     {
         if (count > 0)
         {
+            top.StoredAs = null;
             Remove(top.Page, rank, rank + count);
             AdjustHeight();
         }
     }
 
+    /// <summary>
+    /// Returns the approximate size of a page with all pages below it. Reads no leaf, because its parent has its size.
+    /// Of the other children of a page, reads about <paramref name="samples"/>, or all for 0.
+    /// </summary>
+    public long MeasureBytes(Page page, long samples)
+    {
+        if (page.IsLeaf)
+        {
+            return page.SizeBytes;
+        }
+
+        List<Page> children = pages.Load(page).Children;
+        long step = page.Height == 1 || samples == 0 ? 1 : 1 + (children.Count / samples);
+        Page[] sample = [.. children.Where((_, index) => index % step == 0)];
+        double factor = (double)page.Count / sample.Sum(static child => child.Count);
+        return page.SizeBytes + (long)(factor * sample.Sum(child => MeasureBytes(child, samples)));
+    }
+
     /// <summary>Sorts a tree that is a single leaf by the keys of its items.</summary>
     public void SortLeaf()
     {
+        top.StoredAs = null;
         top.Page.Items.Sort(static (left, right) => left.Key.Span.SequenceCompareTo(right.Key.Span));
         top.Page.OnChanged();
     }

@@ -23,7 +23,11 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
 
     public void CheckTime() => Keys.CheckTime();
 
-    public TopPage ReadTop() => TopPage.Read(Open(number: 0));
+    public TopPage ReadTop()
+    {
+        string key = KeyOf(number: 0);
+        return ParsedTrees.Read(Keys, key, ValueOf(key), static value => [TopPage.Read(new PageReader(value))])[0];
+    }
 
     /// <summary>Loads a page unless it is loaded, and returns it.</summary>
     public Page Load(Page page)
@@ -31,7 +35,7 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
         if (!page.IsLoaded)
         {
             long countInParent = page.Count;
-            page.Load(Open(page.Number));
+            page.Load(new PageReader(ValueOf(KeyOf(page.Number))));
             if (page.Count != countInParent)
             {
                 throw new CommandException(Errors.DamagedCollection);
@@ -71,10 +75,13 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
     /// <summary>Stores the changed pages, deletes the freed ones, and leaves cut subtrees to a due row.</summary>
     public void Save(TopPage top)
     {
+        if (top.StoredAs is not null)
+        {
+            return;
+        }
+
         SaveChildren(top.Page, top);
-        var writer = new PageWriter();
-        top.Write(writer);
-        Keys.Put(KeyOf(number: 0), writer.Finish());
+        ParsedTrees.Put(Keys, KeyOf(number: 0), [top]);
         _freed.ForEach(number => Keys.DeleteExisting(KeyOf(number)));
         if (_cutOff.Count > 0)
         {
@@ -107,12 +114,12 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
             var writer = new PageWriter();
             child.Write(writer);
             Keys.Put(KeyOf(child.Number), writer.Finish());
+            child.OnSaved();
         }
     }
 
     private string KeyOf(long number) => KeyOf(collection.TreeId!, treeIndex, number);
 
     // A missing page must never look empty, because clients would take that as the truth.
-    private PageReader Open(long number) =>
-        new(Keys.ValueOf(KeyOf(number)) ?? throw new CommandException(Errors.DamagedCollection));
+    private byte[] ValueOf(string key) => Keys.ValueOf(key) ?? throw new CommandException(Errors.DamagedCollection);
 }

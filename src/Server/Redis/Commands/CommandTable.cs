@@ -2,6 +2,7 @@ using System.Collections.Frozen;
 using System.Text;
 using Diststore.Server.Redis.Scripts;
 using Diststore.Server.Redis.Sessions;
+using Diststore.Server.Redis.Streams;
 
 namespace Diststore.Server.Redis.Commands;
 
@@ -19,6 +20,7 @@ internal static class CommandTable
         .. ListCommands.Rows,
         .. SetCommands.Rows,
         .. SortedSetCommands.Rows,
+        .. StreamCommands.Rows,
         .. KeyCommands.Rows,
         .. ScriptCommands.Rows,
         .. SessionCommands.Rows,

@@ -29,6 +29,8 @@ internal sealed partial class PrimaryAnnouncer(Backend backend)
         "+replica-reconf-done",
         "+sdown",
         "-sdown",
+        "+odown",
+        "-odown",
         "[-+]sdown",
         "[-+]odown",
     ];
@@ -76,7 +78,8 @@ internal sealed partial class PrimaryAnnouncer(Backend backend)
     {
         lock (_names)
         {
-            if (_names.Count < MaxNames)
+            // Clients split an event at its spaces. A name with spaces could send them, with their tokens, anywhere.
+            if (_names.Count < MaxNames && !name.ContainsAnyExceptInRange('!', '~'))
             {
                 _names.Add(name);
             }

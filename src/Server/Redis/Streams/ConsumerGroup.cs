@@ -11,6 +11,9 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRow row)
     // An attempt that gets no entry is recorded only this often. Otherwise each would be a write, and wake all readers.
     private const long AttemptResolutionMilliseconds = 5000;
 
+    // Each delivery stores the names of the group and the consumer. For each so many bytes, it counts once more.
+    private const int NameBytesPerDelivery = 256;
+
     private readonly StreamTable _pendingByConsumer = stream.Table(StreamTableKind.PendingByConsumer).Of(row.Name);
 
     public EntryStream Stream => stream;
@@ -42,6 +45,10 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRow row)
         ReadCount != StreamRow.Unknown && stream.Length > 0 && LastId >= stream.FirstId && !stream.HasGapFrom(LastId);
 
     public StreamTable PendingOf(ReadOnlyMemory<byte> consumer) => _pendingByConsumer.Of(consumer);
+
+    /// <summary>Returns how many entries one command may deliver to a consumer; at least one.</summary>
+    public int MaxDeliveriesTo(byte[] consumer) =>
+        Math.Max(1, StreamReads.MaxDeliveries / (1 + ((Name.Length + consumer.Length) / NameBytesPerDelivery)));
 
     /// <summary>Moves the group to the next entry.</summary>
     public void Advance(UInt128 id)

@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Entries;
 using Diststore.Server.Formats;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
@@ -41,6 +42,9 @@ internal sealed class StreamClaim(Call call)
             optionsAt++;
         }
 
+        // Saving would fail too, but only after all the copies of the names were in memory.
+        long nameBytes = (long)(optionsAt - FirstIdAt) * (group.Name.Length + call[3].Length);
+        Call.Require(nameBytes <= KeySpace.MaxWrittenBytes, "ERR too many IDs for names of this length");
         ReadOptions(group, optionsAt);
         for (int i = FirstIdAt; i < optionsAt; i++)
         {
@@ -105,7 +109,7 @@ internal sealed class StreamClaim(Call call)
 
         ConsumerGroup group = call.OpenGroup();
         StreamRow? next = group.Pending.Between(start, UInt128.MaxValue).FirstOrDefault();
-        long attempts = Math.Min(count * AttemptsPerEntry, StreamReads.MaxDeliveries);
+        long attempts = Math.Min(count * AttemptsPerEntry, group.MaxDeliveriesTo(call[3]));
         for (; next is not null && attempts > 0 && HasRoom(count); attempts--)
         {
             Claim(group, next.Name);

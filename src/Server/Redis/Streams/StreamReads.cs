@@ -12,7 +12,7 @@ namespace Diststore.Server.Redis.Streams;
 /// </summary>
 internal sealed class StreamReads
 {
-    /// <summary>The limit for the entries of a stream that one command delivers or tries to claim.</summary>
+    /// <summary>The entries that one command delivers or tries to claim. Each further stream delivers one.</summary>
     public const int MaxDeliveries = 10_000;
 
     /// <summary>The length of a reply beyond which each further stream returns only one entry, in bytes.</summary>
@@ -24,6 +24,7 @@ internal sealed class StreamReads
     private readonly int _keysAt;
     private readonly int _count = int.MaxValue;
     private readonly byte[][] _nextArguments;
+    private int _writtenRows; // of all streams so far
 
     private StreamReads(Call call, char newEntriesSign)
     {
@@ -188,7 +189,7 @@ internal sealed class StreamReads
         );
 
         byte[] consumer = _call[groupAt + 1];
-        int count = Math.Min(_count, MaxDeliveries);
+        int count = Math.Clamp(group.MaxDeliveriesTo(consumer) - _writtenRows, 1, _count);
         bool isFound = true;
         group.NoteAttempt(consumer, _call.Now);
         if (sign == ">")
@@ -230,6 +231,11 @@ internal sealed class StreamReads
     }
 
     // Returns whether there was a row.
-    private bool WriteRows(IEnumerable<StreamRow> rows, Action<StreamRow> write) =>
-        Reply.Rows(rows.TakeWhile((_, index) => index == 0 || Reply.Length - _replyStart < FullReplyBytes), write) > 0;
+    private bool WriteRows(IEnumerable<StreamRow> rows, Action<StreamRow> write)
+    {
+        rows = rows.TakeWhile((_, index) => index == 0 || Reply.Length - _replyStart < FullReplyBytes);
+        int count = (int)Reply.Rows(rows, write);
+        _writtenRows += count;
+        return count > 0;
+    }
 }
