@@ -16,7 +16,7 @@ public sealed class ShapesTests
     {
         IReadOnlyList<string> current = Shapes.Current();
         Assert.True(current.Count > 300, $"only {current.Count} shapes were found");
-        string published = Path.Combine(Programs.Root(), "tests", "Cluster", "Shapes.txt");
+        string published = Path.Combine(Programs.Root(), "tests", "Server", "Grains", "Shapes.txt");
         if (!string.IsNullOrEmpty(Environment.GetEnvironmentVariable(Record)))
         {
             File.WriteAllLines(published, current);

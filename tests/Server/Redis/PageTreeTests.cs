@@ -4,6 +4,7 @@ using Diststore.Core.Model.Stores;
 using Diststore.Server.Formats;
 using Diststore.Server.Redis.Collections;
 using Diststore.Server.Redis.Protocol;
+using Diststore.Server.Redis.Protocol;
 using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests.Redis;
@@ -26,6 +27,25 @@ public sealed class PageTreeTests
         {
             Store = new MemoryStore(Guid.Empty, time),
         };
+    }
+
+    [Fact]
+    public void A_damaged_page_is_an_error_for_each_command()
+    {
+        Collection list = Open(ValueKind.List);
+        for (int i = 0; i < 100; i++)
+        {
+            list.Items.Insert(rank: 0, new Item(Key: default, "old"u8.ToArray()));
+        }
+
+        list.Save();
+        _keys.Put(StoredPages.KeyOf(list.TreeId!, treeIndex: 0, number: 1), [0]); // a leaf without items
+        _keys.Parsed.Clear();
+
+        Assert.Throws<CommandException>(ReadAll);
+        Assert.Throws<CommandException>(ReadAll);
+
+        void ReadAll() => _ = Collection.Open(_keys, Key, ValueKind.List, PageBytes).Items.Read(0, 100).ToList();
     }
 
     [Theory]

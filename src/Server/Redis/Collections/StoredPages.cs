@@ -32,17 +32,22 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
     /// <summary>Loads a page unless it is loaded, and returns it.</summary>
     public Page Load(Page page)
     {
-        if (!page.IsLoaded)
+        if (page.IsLoaded)
         {
-            long countInParent = page.Count;
-            page.Load(new PageReader(ValueOf(KeyOf(page.Number))));
-            if (page.Count != countInParent)
-            {
-                throw new CommandException(Errors.DamagedCollection);
-            }
+            return page;
         }
 
-        return page;
+        long countInParent = page.Count;
+        try
+        {
+            page.Load(new PageReader(ValueOf(KeyOf(page.Number))));
+            return page.Count == countInParent ? page : throw new CommandException(Errors.DamagedCollection);
+        }
+        catch
+        {
+            Keys.Parsed.Clear(); // otherwise the next command would take the damaged page as loaded
+            throw;
+        }
     }
 
     /// <summary>Notes that a page has left the tree. Its children may still be in the tree.</summary>
