@@ -4,7 +4,7 @@ using Diststore.Tests.Common;
 namespace Diststore.EndToEnd.Tests;
 
 /// <summary>What the cluster says about nodes without a role that are gone.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class DownNodeTests
 {
     [SkippableFact]

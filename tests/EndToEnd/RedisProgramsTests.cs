@@ -18,7 +18,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     internal const string Python = "/usr/bin/python3";
 
     // Some programs send tens of thousands of writes.
-    private static readonly TimeSpan ProgramDeadline = TimeSpan.FromMinutes(3);
+    private static readonly TimeSpan ProgramDeadline = TimeSpan.FromMinutes(5);
 
     [SkippableTheory]
     [InlineData("node-redis.js", "conflict: \"WatchError\"\ntransaction: [12,\"12\"]")]

@@ -23,7 +23,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
 
     private IPEndPoint[] Everywhere => [.. Cluster.Nodes.Select(At), servers.Gateway];
 
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task SignalR_FusionCache_and_data_protection_do_the_same_as_with_Redis_also_after_kills()
     {
         (SiloProcess primary, SiloProcess secondary, SiloProcess third) = await RolesAsync();
@@ -52,7 +52,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
     }
 
     /// <summary><c>DISTSTORE_MESSAGES</c> sets the least number of acknowledged messages.</summary>
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task Messages_arrive_in_order_and_once_or_the_subscriber_is_disconnected()
     {
         await RolesAsync();

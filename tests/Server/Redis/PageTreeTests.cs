@@ -4,7 +4,6 @@ using Diststore.Core.Model.Stores;
 using Diststore.Server.Formats;
 using Diststore.Server.Redis.Collections;
 using Diststore.Server.Redis.Protocol;
-using Diststore.Server.Redis.Protocol;
 using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests.Redis;
