@@ -113,7 +113,8 @@ public sealed class ComparisonTests
             .Where(static info => info.BlocksWith is null) // a draw would wait on an empty key
             .Select(static info => info.Name);
 
-        Assert.Empty(all.Except(drawn, StringComparer.OrdinalIgnoreCase));
+        // These two describe how a value is stored, which differs from Redis.
+        Assert.Equal(["memory", "object"], all.Except(drawn, StringComparer.OrdinalIgnoreCase).Order());
     }
 
     [SkippableTheory]
