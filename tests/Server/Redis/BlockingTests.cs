@@ -171,7 +171,8 @@ public sealed class BlockingTests
         });
         using Wire client = await server.ConnectAsync();
 
-        Assert.Equal([":1", "[k a]"], await client.SendAsync("RPUSH k a", "BLPOP k 1"));
+        // This pop has no receipt, whose timers would need the clock to move.
+        Assert.Equal([":1", "a"], await client.SendAsync("RPUSH k a", "BRPOPLPUSH k other 1"));
     }
 
     [Theory]

@@ -266,7 +266,9 @@ internal sealed partial class KeyTracker(
     {
         lock (_lock)
         {
-            if (_clients.Count > 0 || waiters.NeedsPoll)
+            // A node that stops waits for its requests, so the poll must not outlast the last waiter then.
+            bool isNeededByWaiters = cluster.Stopping.IsCancellationRequested ? waiters.Count > 0 : waiters.NeedsPoll;
+            if (_clients.Count > 0 || isNeededByWaiters)
             {
                 return false;
             }
