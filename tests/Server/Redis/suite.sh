@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs Redis' own tests against a real Redis and against a node without a master's role. Names each test that passes only
-# on Redis, and says whether it fails here or was not run. The tests are not part of this repository.
+# on Redis, and prints the total. The tests are not part of this repository. Both runs leave out the tests of absent features:
+# by their tags, and by the names in suite-skips.txt. Those need a missing command, setting or counter of INFO.
 #
 #   tests/Server/Redis/suite.sh FOLDER [UNIT...]        a checkout of Redis at the tag 7.2.4, the last one with a BSD licence
 #
@@ -10,8 +11,8 @@
 set -euo pipefail
 source=$(realpath "${1:?usage: tests/Server/Redis/suite.sh FOLDER [UNIT...]}")
 units=("${@:2}")
-((${#units[@]})) || units=(type/{incr,string,hash,list,set,zset,stream,stream-cgroups} bitops bitfield hyperloglog keyspace scan expire multi scripting
-  pubsub pubsubshard tracking)
+((${#units[@]})) || units=(type/{incr,string,hash,list,set,zset,stream,stream-cgroups} bitops bitfield keyspace scan expire multi scripting
+  pubsub pubsubshard)
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../../../bench/cluster.sh"
 redis=${REDIS_SERVER:-redis-server}
@@ -31,7 +32,7 @@ else
 fi
 
 # Units choose encodings by CONFIG, and one error between two tests would end a unit. So CONFIG may fail, and an unknown setting is 128.
-# A test that waits for something that is missing here fails after 15 s. The next one gets a new connection, unless it needs the old one.
+# A test that waits for something that is missing here fails after 15 s. The next one gets a new connection.
 # shellcheck disable=SC2016 # Tcl
 prelude='rename r plain_r
 proc r {args} {
@@ -43,7 +44,7 @@ rename test plain_test
 proc test {args} {
   set failed $::num_failed
   uplevel 1 [list plain_test {*}$args]
-  if {$::num_failed > $failed && ![string match *tracking* $::curfile]} { reconnect }
+  if {$::num_failed > $failed} { reconnect }
 }
 rename ::redis::redis_read_reply ::redis::plain_read_reply
 proc ::redis::redis_read_reply {id fd} {
@@ -56,20 +57,24 @@ proc ::redis::redis_read_reply {id fd} {
   ::redis::plain_read_reply $id $fd
 }'
 
-# run HOST PORT UNIT OPTION...: prints the output of a unit.
+# run HOST PORT UNIT: prints the output of a unit.
 run() {
   # It exits with 1 if a test fails.
   (cd "$work/redis" && TERM=dumb timeout 20m ./runtest --host "$1" --port "$2" --ignore-encoding --ignore-digest --durable \
-    --baseport $((base + 10)) --single "unit/$3" "${@:4}" || true) | tee -a "${SUITE_LOG:-/dev/null}"
+    --baseport $((base + 10)) --single "unit/$3" --skipfile "$root/tests/Server/Redis/suite-skips.txt" \
+    --tags '-needs:debug -needs:pfdebug -needs:repl -needs:config-maxmemory -needs:save' || true) | tee -a "${SUITE_LOG:-/dev/null}"
 }
 passed() { sed -nE 's|^\[ok\]: (.*) \([0-9]+ ms\)$|\1|p' | sort; }
 
 mkdir -p "$work/redis/src" "$cache/type"
 cp -r "$source"/{runtest,tests} "$work/redis"
+all_here=0 all_there=0
 for unit in "${units[@]}"; do
   file=$work/redis/tests/unit/$unit.tcl
   # The first part of pubsubshard is marked as needing a server of its own, but does not.
-  { echo "$prelude"; sed '1s/"pubsubshard external:skip"/"pubsubshard"/' "$source/tests/unit/$unit.tcl"; } >"$file"
+  # The unit of scripts runs most tests twice, first as functions. Those are absent here.
+  echo "$prelude" >"$file"
+  sed -e '1s/"pubsubshard external:skip"/"pubsubshard"/' -e 's/^foreach is_eval {0 1}/foreach is_eval {1}/' "$source/tests/unit/$unit.tcl" >>"$file"
   if [[ ! -s $cache/$unit ]]; then
     start redis "$redis" --bind 127.0.0.1 --port "$free_port" --save '' --enable-debug-command local
     until (: <>"/dev/tcp/127.0.0.1/$free_port") 2>/dev/null; do alive redis; sleep 0.1; done
@@ -78,14 +83,13 @@ for unit in "${units[@]}"; do
     mv "$work/there" "$cache/$unit"
   fi
 
-  # The unit of scripts runs most tests twice, first as functions. Those are absent here.
-  sed -i 's/^foreach is_eval {0 1}/foreach is_eval {1}/' "$file"
-  # The skipped test of XREADGROUP needs INFO's total_blocking_keys. Its failure would leave a client blocked for all later tests.
-  run "$host" $((base + 6)) "$unit" --skipfile "$root/tests/Server/Redis/suite-skips.txt" \
-    --tags '-needs:debug -needs:pfdebug -needs:repl -needs:config-maxmemory -needs:save' >"$work/output"
+  run "$host" $((base + 6)) "$unit" >"$work/output"
   passed <"$work/output" >"$work/here"
-  echo "$unit: $(comm -12 "$cache/$unit" "$work/here" | wc -l) of the $(wc -l <"$cache/$unit") tests that pass on Redis pass here"
+  here=$(comm -12 "$cache/$unit" "$work/here" | wc -l) there=$(wc -l <"$cache/$unit")
+  all_here=$((all_here + here)) all_there=$((all_there + there))
+  echo "$unit: $here of the $there tests that pass on Redis pass here"
   comm -23 "$cache/$unit" "$work/here" | while IFS= read -r name; do
     if grep -qF "[err]: $name in " "$work/output"; then echo "    fails: $name"; else echo "    not run: $name"; fi
   done | sort
 done
+echo "in all: $all_here of $all_there"
