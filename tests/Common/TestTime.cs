@@ -95,6 +95,9 @@ internal sealed class TestTime : TimeProvider
     public void FireAll(TimeSpan duration) =>
         Array.ForEach(FindTimers(timer => timer.Duration == duration), static timer => timer.Fire());
 
+    /// <summary>Returns true if a timer with this duration is set.</summary>
+    public bool HasTimer(TimeSpan duration) => FindTimers(timer => timer.Duration == duration).Length > 0;
+
     private TestTimer[] FindTimers(Predicate<TestTimer> match)
     {
         lock (_lock)

@@ -1,19 +1,28 @@
 using System.Net.Sockets;
 using Diststore.Server.Connections;
 using Diststore.Server.Redis.Blocking;
+using Diststore.Server.Redis.Sessions;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 
 namespace Diststore.Server.Redis;
 
 /// <summary>
-/// Finds out whether the client's machine has acknowledged replies. That the socket has taken them is not enough: a
-/// paused process wakes up, and writes to a client that has left. But only Linux says more. Not thread-safe.
+/// Finds out whether a client has taken over the elements of its blocking pops. First, its machine must acknowledge the
+/// replies. That the socket has taken them is not enough: a paused process wakes up, and writes to a client that has
+/// left. But only Linux says more. Second, the client sends its next command, or <see cref="HoldTime"/> passes without
+/// a failure. Not thread-safe.
 /// </summary>
 /// <param name="connection">The connection.</param>
 /// <param name="stats">Counts the sent bytes below TLS, as the socket does.</param>
+/// <param name="receipts">Knows when a command of any client has failed.</param>
 /// <param name="time">The clock.</param>
-internal sealed class Acknowledgements(ConnectionContext connection, ConnectionStats stats, TimeProvider time)
+internal sealed class Acknowledgements(
+    ConnectionContext connection,
+    ConnectionStats stats,
+    ReceiptSender receipts,
+    TimeProvider time
+)
 {
     // TCP_INFO and its struct, see tcp(7). SIOCOUTQ would miss the bytes that still wait in Kestrel's buffer.
     private const int TcpInfoOption = 11;
@@ -21,11 +30,28 @@ internal sealed class Acknowledgements(ConnectionContext connection, ConnectionS
     private const int BytesReceivedOffset = 128;
     private const byte ClosedState = 7;
 
+    /// <summary>
+    /// The longest wait for the client's next command. Celery records a task by a write on another connection, and
+    /// drops the task if that write fails. Such a write has its outcome within this time.
+    /// </summary>
+    public static readonly TimeSpan HoldTime = ClusterCalls.MaxWait + TimeSpan.FromSeconds(1);
+
     private static readonly TimeSpan CheckPeriod = TimeSpan.FromMilliseconds(25);
+
+    // If the wait has taken longer, this process was paused, and the client's write may have timed out.
+    private static readonly TimeSpan MaxHoldTime = HoldTime + TimeSpan.FromSeconds(1);
 
     private readonly Socket? _socket = connection.Features.Get<IConnectionSocketFeature>()?.Socket;
     private TaskCompletionSource<bool>? _unsent; // for the replies that are not being sent yet
+    private TaskCompletionSource<NextStep>? _nextStep; // for the replies that were sent since the last input
     private Task _checking = Task.CompletedTask; // ends when all replies that were sent have their result
+
+    private enum NextStep
+    {
+        None,
+        Command,
+        CutOff,
+    }
 
     /// <summary>Returns the result for the replies of the next send.</summary>
     public Task<bool> ConfirmAsync()
@@ -39,19 +65,29 @@ internal sealed class Acknowledgements(ConnectionContext connection, ConnectionS
     {
         if (_unsent is not null)
         {
-            _checking = CheckAsync(sending, _unsent, _checking);
+            _nextStep ??= new(TaskCreationOptions.RunContinuationsAsynchronously);
+            _checking = CheckAsync(sending, _unsent, _nextStep.Task, _checking);
             _unsent = null;
         }
     }
 
+    /// <summary>Called when bytes arrive from the client.</summary>
+    public void OnInput()
+    {
+        _nextStep?.SetResult(NextStep.Command);
+        _nextStep = null;
+    }
+
     /// <summary>Waits for all results. The socket must stay open until then.</summary>
-    public Task EndAsync()
+    /// <param name="isCutOff">True if this process has ended the connection, and not the client.</param>
+    public Task EndAsync(bool isCutOff)
     {
         _unsent?.SetResult(false);
+        _nextStep?.SetResult(isCutOff ? NextStep.CutOff : NextStep.None);
         return _checking;
     }
 
-    private async Task CheckAsync(Task sending, TaskCompletionSource<bool> result, Task earlier)
+    private async Task CheckAsync(Task sending, TaskCompletionSource<bool> result, Task<NextStep> next, Task earlier)
     {
         await sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         long sentBytes = stats.SentBytes;
@@ -64,8 +100,23 @@ internal sealed class Acknowledgements(ConnectionContext connection, ConnectionS
             hasArrived = HasArrived(sentBytes, ifUnknowable: isTaken);
         }
 
-        result.SetResult(hasArrived == true);
+        result.SetResult(hasArrived == true && await HasTakenOverAsync(next, began));
         await earlier;
+    }
+
+    private async Task<bool> HasTakenOverAsync(Task<NextStep> next, long sentAt)
+    {
+        long began = time.GetTimestamp();
+        await ((Task)next).WaitAsync(HoldTime, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        NextStep step = next.IsCompleted ? await next : NextStep.None;
+        if (step != NextStep.None)
+        {
+            return step == NextStep.Command;
+        }
+
+        // After an earlier failure, the client may have been ending already, and has never read the reply.
+        bool hasFailure = receipts.HasFailureWithin(time.GetElapsedTime(sentAt) + HoldTime);
+        return !hasFailure && time.GetElapsedTime(began) < MaxHoldTime;
     }
 
     // Returns null if the acknowledgement can still come.

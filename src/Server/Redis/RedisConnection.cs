@@ -59,6 +59,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private TokenPrincipal? _principal; // the owner of the client's access token; null if the client has none
     private CancellationTokenRegistration _onRevoked; // aborts the connection if the access token is revoked
     private bool _isMinimumRateSuspended; // true while the session executes commands
+    private bool _isAborted; // true if this process has aborted the connection
     private bool _hasInputEnded; // true if the client sends no more, or the host is stopping
 
     // True if the request that _tracked.TryBeginRequest has begun stays open between commands, because the client
@@ -78,7 +79,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         var lifetime = connection.Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>();
         _stopping = lifetime.ConnectionClosedRequested;
         _session = new Session(services.Backend, this, readsCopies);
-        _acknowledgements = new Acknowledgements(connection, _tracked.Stats, services.Backend.Cluster.Time);
+        Backend backend = services.Backend;
+        _acknowledgements = new Acknowledgements(connection, _tracked.Stats, backend.Receipts, backend.Cluster.Time);
         _reader = new RespReader(services.Backend.MaxValueBytes, TryHoldIncompleteCommand);
         SetPrincipal(principal: null);
         services.Backend.Sessions[_session.Server.Id] = _session;
@@ -137,6 +139,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         {
             // The client has gone, or the connection was aborted. The reasons for an abort are a slow client, a revoked
             // access token, and a new connection that replaces this one.
+            _isAborted = exception is OperationCanceledException;
         }
     }
 
@@ -159,10 +162,10 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
         _commandMemory?.Dispose();
         _replyMemory?.Dispose();
-        await _acknowledgements.EndAsync();
+        await _acknowledgements.EndAsync(isCutOff: _isAborted || _stopping.IsCancellationRequested);
         if (_stopping.IsCancellationRequested)
         {
-            // Otherwise each restart would hand out the last jobs twice.
+            // Otherwise each restart would hand out jobs twice that their workers have finished.
             await _session.ReceiptSettled;
         }
     }
@@ -207,6 +210,11 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     public void OnCommand(CommandInfo info, string[] keys, Failure? failure, bool isForwarded)
     {
         _services.Instruments.OnCommand(info, isError: failure is not null);
+        if (failure is { IsOfCluster: true })
+        {
+            _services.Backend.Receipts.OnFailure();
+        }
+
         bool isRefused = failure?.Kind == FailureKind.Denied;
         bool isWrite = info.MayWrite;
         bool isAuditedWrite = isWrite && (info.Has(CommandTraits.Flushes) || _services.Audit.IncludesWrites);
@@ -339,6 +347,10 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             Input.AdvanceTo(read.Buffer.GetPosition(taken));
             _commandMemory?.ReportProgress(taken);
             _tracked.Stats.AddBytes(taken);
+            if (taken > 0)
+            {
+                _acknowledgements.OnInput();
+            }
 
             bool isStopping = read.IsCanceled && _stopping.IsCancellationRequested;
             bool isEndOfInput = read.IsCompleted && isAllTaken;

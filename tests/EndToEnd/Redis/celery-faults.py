@@ -10,7 +10,8 @@ role, host, port, jobs, per_second = sys.argv[1:]
 app = Celery("faults", broker=f"redis://{host}:{port}")
 
 # A task that a worker has taken but not acknowledged returns after this time. The default is an hour.
-app.conf.broker_transport_options = {"visibility_timeout": 20}
+# If a worker ends while it returns such tasks, its lock keeps the others from that, by default for five minutes.
+app.conf.broker_transport_options = {"visibility_timeout": 20, "unacked_mutex_expire": 10}
 
 
 def append(name, line):

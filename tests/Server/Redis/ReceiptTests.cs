@@ -5,6 +5,7 @@ using System.Security.Cryptography.X509Certificates;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Connections;
+using Diststore.Server.Redis;
 using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
@@ -139,6 +140,70 @@ public sealed class ReceiptTests
         await Eventually.TrueAsync(async () => await server.ReceiptsAsync() is []);
         string[] keys = readsReply || !OperatingSystem.IsLinux() ? [] : ["k"];
         Assert.Equal(keys, await server.KeysAsync());
+    }
+
+    // As Celery, the worker records its job on another connection.
+    [Theory]
+    [InlineData("closes", false, "[]")]
+    [InlineData("closes", true, "[a]")]
+    [InlineData("goes on", true, "[]")]
+    [InlineData("works", false, "[]")]
+    [InlineData("works", true, "[a]")]
+    [InlineData("is cut off", false, "[a]")]
+    [InlineData("works through a pause of the node", false, "[a]")]
+    public async Task After_a_failure_only_the_next_command_shows_that_a_worker_has_its_job(
+        string worker,
+        bool writeFails,
+        string left
+    )
+    {
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
+        {
+            OnWrite = async run =>
+            {
+                if (!writeFails || run.Commands![0].Keys is not ["unacked"])
+                {
+                    return await node.WriteAsync(run);
+                }
+
+                time.Advance(ClusterCalls.MaxWait);
+                return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
+            },
+        });
+        Task FireUntilAsync(Func<Task<bool>> condition) =>
+            Eventually.TrueAsync(() =>
+            {
+                time.FireAll(TimeSpan.FromMilliseconds(25));
+                return condition();
+            });
+
+        using Wire popping = await server.ConnectAsync();
+        using Wire other = await server.ConnectAsync();
+        string id = (await popping.SendAsync("CLIENT ID", "RPUSH k a", "BLPOP k 0"))[0][1..];
+        Assert.StartsWith(writeFails ? "-UNKNOWN" : ":1", await other.AskAsync("HSET unacked a 1"));
+        await FireUntilAsync(() => Task.FromResult(time.HasTimer(Acknowledgements.HoldTime)));
+        Assert.Single(await server.ReceiptsAsync());
+
+        switch (worker)
+        {
+            case "closes":
+                popping.Dispose();
+                break;
+            case "goes on":
+                await popping.AskAsync("PING");
+                break;
+            case "is cut off":
+                await other.AskAsync($"CLIENT KILL ID {id}");
+                break;
+            default:
+                time.Advance(worker == "works" ? Acknowledgements.HoldTime : 2 * Acknowledgements.HoldTime);
+                time.FireAll(Acknowledgements.HoldTime);
+                break;
+        }
+
+        await FireUntilAsync(async () => await server.ReceiptsAsync() is []);
+        Assert.Equal(left, await other.AskAsync("LRANGE k 0 -1"));
     }
 
     [Fact]

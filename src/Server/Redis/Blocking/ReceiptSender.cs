@@ -10,6 +10,7 @@ namespace Diststore.Server.Redis.Blocking;
 internal sealed class ReceiptSender
 {
     private const int MaxPerRun = 400; // so that the run fits into a shared request
+    private const long NoFailure = long.MinValue;
 
     private static readonly TimeSpan CollectTime = TimeSpan.FromMilliseconds(25);
 
@@ -21,6 +22,7 @@ internal sealed class ReceiptSender
     // The queue needs no limit, because each of these commands follows a pop, which takes longer.
     private readonly ConcurrentQueue<Command> _waiting = new();
     private long _lastAttempt; // interlocked
+    private long _lastFailureAt = NoFailure; // a timestamp; volatile
 
     public ReceiptSender(ClusterCalls cluster, RunSender runs, Guid processId)
     {
@@ -34,7 +36,17 @@ internal sealed class ReceiptSender
     public string NewId(int database) =>
         $"{Receipts.IdPrefixOf(database)}{_processId:N}.{Interlocked.Increment(ref _lastAttempt):x}";
 
-    /// <summary>Deletes a receipt if its reply has arrived. Otherwise puts its elements back.</summary>
+    /// <summary>Called when the cluster has failed a command of any client.</summary>
+    public void OnFailure() => Volatile.Write(ref _lastFailureAt, _cluster.Time.GetTimestamp());
+
+    /// <summary>Returns true if the last such failure is more recent than a time.</summary>
+    public bool HasFailureWithin(TimeSpan time)
+    {
+        long failedAt = Volatile.Read(ref _lastFailureAt);
+        return failedAt != NoFailure && _cluster.Time.GetElapsedTime(failedAt) < time;
+    }
+
+    /// <summary>Deletes a receipt if the client has taken over its elements. Otherwise puts them back.</summary>
     public async Task SettleAsync(string id, Task<bool> hasArrived)
     {
         _waiting.Enqueue(await hasArrived ? Receipts.Delete(id) : Receipts.PutBack(id));

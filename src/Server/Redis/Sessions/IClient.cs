@@ -94,8 +94,8 @@ internal interface IClient
     Task<bool> WaitWhileBlockedAsync(Task wakeUp);
 
     /// <summary>
-    /// Returns true when the client's machine has acknowledged all replies that the session has written so far, sent or
-    /// not. Returns false if the connection ends without that. The session does not wait for the result.
+    /// Returns true when the client has taken over all replies that the session has written so far, sent or not.
+    /// Returns false if that stays in doubt. The session does not wait for the result.
     /// </summary>
     Task<bool> ConfirmRepliesAsync();
 
