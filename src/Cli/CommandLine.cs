@@ -9,28 +9,28 @@ namespace Diststore.Cli;
 /// <summary>All commands, in the order of <c>--help</c>. Each is a type in the folder <c>Commands</c>.</summary>
 internal static class CommandLine
 {
-    private static readonly (string Name, Func<SharedOptions, Terminal, CliCommand> Create)[] Commands =
+    private static readonly (string Name, Func<SharedOptions, CliCommand> Create)[] Commands =
     [
-        ("get", static (shared, terminal) => new GetCommand(shared, terminal)),
-        ("put", static (shared, terminal) => new PutCommand(shared, terminal)),
-        ("delete", static (shared, terminal) => new DeleteCommand(shared, terminal)),
-        ("keys", static (shared, terminal) => new KeysCommand(shared, terminal)),
-        ("watch", static (shared, terminal) => new WatchCommand(shared, terminal)),
-        ("incr", static (shared, terminal) => new IncrCommand(shared, terminal)),
-        ("touch", static (shared, terminal) => new TouchCommand(shared, terminal)),
-        ("export", static (shared, terminal) => new ExportCommand(shared, terminal)),
-        ("import", static (shared, terminal) => new ImportCommand(shared, terminal)),
-        ("cluster", static (shared, terminal) => new ShowClusterCommand(shared, terminal)),
-        ("events", static (shared, terminal) => new EventsCommand(shared, terminal)),
-        ("check", static (shared, terminal) => new CheckCommand(shared, terminal)),
-        ("step-down", static (shared, terminal) => new StepDownCommand(shared, terminal)),
-        ("maintenance", static (shared, terminal) => new MaintenanceCommand(shared, terminal)),
-        ("force-election", static (shared, terminal) => new ForceElectionCommand(shared, terminal)),
-        ("backup", static (shared, terminal) => new BackupCommand(shared, terminal)),
-        ("restore", static (shared, terminal) => new RestoreCommand(shared, terminal)),
-        ("forget", static (shared, terminal) => new ForgetCommand(shared, terminal)),
-        ("voters", static (shared, terminal) => new VotersCommand(shared, terminal)),
-        ("completion", static (shared, terminal) => new CompletionCommand(shared, terminal)),
+        ("get", static shared => new GetCommand(shared)),
+        ("put", static shared => new PutCommand(shared)),
+        ("delete", static shared => new DeleteCommand(shared)),
+        ("keys", static shared => new KeysCommand(shared)),
+        ("watch", static shared => new WatchCommand(shared)),
+        ("incr", static shared => new IncrCommand(shared)),
+        ("touch", static shared => new TouchCommand(shared)),
+        ("export", static shared => new ExportCommand(shared)),
+        ("import", static shared => new ImportCommand(shared)),
+        ("cluster", static shared => new ShowClusterCommand(shared)),
+        ("events", static shared => new EventsCommand(shared)),
+        ("check", static shared => new CheckCommand(shared)),
+        ("step-down", static shared => new StepDownCommand(shared)),
+        ("maintenance", static shared => new MaintenanceCommand(shared)),
+        ("force-election", static shared => new ForceElectionCommand(shared)),
+        ("backup", static shared => new BackupCommand(shared)),
+        ("restore", static shared => new RestoreCommand(shared)),
+        ("forget", static shared => new ForgetCommand(shared)),
+        ("voters", static shared => new VotersCommand(shared)),
+        ("completion", static shared => new CompletionCommand(shared)),
     ];
 
     /// <summary>Runs a command line and returns the <see cref="ExitCode"/>.</summary>
@@ -94,14 +94,14 @@ internal static class CommandLine
     /// </summary>
     public static RootCommand CreateRoot(Terminal terminal, string? firstArgument = null)
     {
-        var shared = new SharedOptions();
+        var shared = new SharedOptions(terminal);
         var root = new RootCommand("Read, write and operate a Diststore cluster.");
         bool namesCommand = Array.Exists(Commands, command => command.Name == firstArgument);
         foreach (var command in Commands)
         {
             if (!namesCommand || command.Name == firstArgument)
             {
-                root.Subcommands.Add(command.Create(shared, terminal));
+                root.Subcommands.Add(command.Create(shared));
             }
         }
 

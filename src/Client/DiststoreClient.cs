@@ -49,7 +49,7 @@ public sealed class DiststoreClient : IDisposable
         HttpMessageHandler handler = _options.CreateHandler?.Invoke() ?? CreateHandler(_options);
         _runner = new CallRunner(_options, handler, _instruments, logger);
         _leases = new Leases(this, _options.TimeProvider, _runner.Backoff);
-        _reads = new EntryReads(_runner, session: null, _options.Timeout);
+        _reads = new EntryReads(_runner, session: null);
         _writes = new EntryWrites(_runner, session: null);
         _listings = new Listings(_runner, session: null);
         _watches = new Watches(_runner, _listings, _options);
@@ -66,14 +66,14 @@ public sealed class DiststoreClient : IDisposable
         _runner = client._runner;
         _session = session;
         _leases = client._leases;
-        _reads = new EntryReads(_runner, session, _options.Timeout);
+        _reads = new EntryReads(_runner, session);
         _writes = new EntryWrites(_runner, session);
         _listings = new Listings(_runner, session);
         _watches = new Watches(_runner, _listings, _options);
     }
 
     /// <summary>Operations on the cluster, for operators.</summary>
-    public ClusterOperations Cluster => new(_runner, _options.Timeout);
+    public ClusterOperations Cluster => new(_runner);
 
     /// <summary>
     /// The log sequence of the last write in this session, or 0 if this client is not a session. Pass the sequence to
@@ -94,7 +94,7 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Operations on a single node, including its local-only entries.</summary>
     /// <param name="name">The node's name, or null for the node at the client's only address.</param>
-    public NodeOperations Node(string? name = null) => new(_runner, _reads, _options.Timeout, name);
+    public NodeOperations Node(string? name = null) => new(_runner, _reads, name);
 
     /// <summary>Reads a key. Returns null if the key does not exist.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>

@@ -29,7 +29,6 @@ public sealed class EntryCodec : IFieldCodec<Entry>
     private const byte TombstoneFlag = 1;
     private const byte ExpiresFlag = 2;
     private const byte ContentTypeFlag = 4;
-    private const int MaxBytesOnStack = 256; // for one string
     private const int FixedBytes = (2 * sizeof(long)) + 1 + sizeof(int); // epoch, sequence, flags, length of the key
 
     /// <inheritdoc/>
@@ -91,14 +90,6 @@ public sealed class EntryCodec : IFieldCodec<Entry>
     private static void WriteText<TBufferWriter>(ref Writer<TBufferWriter> writer, string text, int byteCount)
         where TBufferWriter : IBufferWriter<byte>
     {
-        if (byteCount <= MaxBytesOnStack)
-        {
-            Span<byte> buffer = stackalloc byte[MaxBytesOnStack];
-            Encoding.UTF8.GetBytes(text, buffer);
-            writer.Write(buffer[..byteCount]);
-            return;
-        }
-
         byte[] rented = ArrayPool<byte>.Shared.Rent(byteCount);
         try
         {

@@ -1,7 +1,6 @@
 using System.Net;
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model.Monitoring;
 using Diststore.Gateway.Settings;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Http;
@@ -20,7 +19,8 @@ internal sealed partial class ClusterConnection(
     ConnectionGuard guard,
     NodePool nodes,
     GatewayCopies copies,
-    IRequestStats stats,
+    InvalidationUpstream upstream,
+    StatsReporter reporter,
     TimeProvider time,
     IHostApplicationLifetime lifetime,
     ILoggerFactory loggers,
@@ -61,8 +61,6 @@ internal sealed partial class ClusterConnection(
                 time,
                 loggers.CreateLogger<MembershipWatcher>()
             );
-            var upstream = new InvalidationUpstream(nodes, time, loggers.CreateLogger<InvalidationUpstream>());
-            var reporter = new StatsReporter(stats, nodes, time, loggers.CreateLogger<StatsReporter>());
             await Task.WhenAll(
                 membershipWatcher.RunAsync(grains.GetGrain<IMembersGrain>(primaryKey: 0), stoppingToken),
                 copies.FollowAsync(upstream, time, stoppingToken),

@@ -62,14 +62,14 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     private readonly LocalCache? _copies; // null if the gateway keeps no copies
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
-    private readonly GatewaySettings? _settings;
+    private readonly GatewaySettings _settings;
 
     public ClusterDiststore(
         NodePool nodes,
         GatewayCopies copies,
         TimeProvider time,
         ILogger<ClusterDiststore> logger,
-        GatewaySettings? settings = null
+        GatewaySettings settings
     )
     {
         _settings = settings;
@@ -303,9 +303,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         // has seen.
         long now = _time.GetTimestamp();
         ClusterNode? node = _nodes.All.FirstOrDefault(known =>
-            known.InvalidationSource == request.LastInvalidation.IncarnationId
-            && !known.IsLeaving
-            && !known.IsEjected(now)
+            known.InvalidationSource == request.LastInvalidation.IncarnationId && known.IsUsable(now)
         );
         node ??= _nodes.Next();
         if (node is null)
@@ -440,24 +438,9 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         string? node,
         string key,
         CancellationToken cancellationToken = default
-    )
-    {
-        if (!await _localReadLimiter.AcquireAsync())
-        {
-            return TooManyReads;
-        }
+    ) => await _localReadLimiter.RunAsync(() => ReadLocalOnlyAsync(node, key), static () => TooManyReads);
 
-        try
-        {
-            return await ReadLocalOnlyAsync(node, key);
-        }
-        finally
-        {
-            _localReadLimiter.Release();
-        }
-    }
-
-    private async ValueTask<ReadResult> ReadLocalOnlyAsync(string? node, string key)
+    private async Task<ReadResult> ReadLocalOnlyAsync(string? node, string key)
     {
         if (node is null)
         {
@@ -600,11 +583,6 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
     private IEnumerable<string> GetOwnWarnings(ClusterStatus status)
     {
-        if (_settings is null)
-        {
-            return [];
-        }
-
         List<string> warnings = [.. _settings.CurrentWarnings];
         if (OpenGatewayCheck.FindProblem(_settings, status) is { } problem)
         {
@@ -624,13 +602,9 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         }
 
         CallResult<RoleResult> reply = await CallNamedNodeAsync(node, static grain => grain.StepDownAsync());
-        if (reply.Result is not null)
-        {
-            return reply.Result;
-        }
-
         return reply.Outcome switch
         {
+            CallOutcome.Replied => reply.Result!,
             CallOutcome.NoSuchNode => new RoleResult(RoleOutcome.UnknownNode, Node: ""),
             CallOutcome.NotSent => new RoleResult(RoleOutcome.Unavailable, Node: "", NotSentReason),
             _ => new RoleResult(RoleOutcome.Unavailable, Node: "", NoReplyToOperatorReason),

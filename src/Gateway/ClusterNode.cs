@@ -27,7 +27,7 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
     private readonly Queue<CancellationTokenSource> _earlierGenerations = new(); // guarded by _lock
     private CancellationTokenSource _currentGeneration = new(); // written under _lock
 
-    private long _ejectedUntil; // a timestamp of NodePool's TimeProvider
+    private long _ejectedUntil; // a timestamp of NodePool's TimeProvider; written under _lock
     private volatile bool _isLeaving;
     private volatile bool _awaitsProbe;
     private volatile object? _invalidationSource; // boxed, because a Guid cannot be read atomically
@@ -79,23 +79,17 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
     /// <summary>Ejects the node until the timestamp, unless the node is already ejected for longer.</summary>
     public void EjectUntil(long timestamp)
     {
-        while (true)
+        lock (_lock)
         {
-            long current = EjectedUntil;
-            if (timestamp <= current)
-            {
-                return;
-            }
-
-            if (Interlocked.CompareExchange(ref _ejectedUntil, timestamp, current) == current)
-            {
-                return;
-            }
+            Volatile.Write(ref _ejectedUntil, Math.Max(_ejectedUntil, timestamp));
         }
     }
 
     /// <summary>Returns true if the node is ejected at the timestamp.</summary>
     public bool IsEjected(long timestamp) => AwaitsProbe || timestamp < EjectedUntil;
+
+    /// <summary>Returns true if the node is neither leaving nor ejected at the timestamp.</summary>
+    public bool IsUsable(long timestamp) => !IsLeaving && !IsEjected(timestamp);
 
     /// <summary>
     /// Begins a new generation of calls, because the gateway has lost its connection to some silo. The earlier calls

@@ -42,6 +42,8 @@ internal static class GatewayHostFactory
         services.AddSingleton(GatewayCopies.Of(settings, TimeProvider.System));
         settings.AddConnectionGuard(services);
         services.AddSingleton<NodePool>();
+        services.AddSingleton<InvalidationUpstream>();
+        services.AddSingleton<StatsReporter>();
         services.AddSingleton<ClusterDiststore>();
         services.AddSingleton<IDiststore>(GetCluster);
         services.AddSingleton<INodeAccess>(GetCluster);

@@ -48,8 +48,7 @@ internal sealed partial class InvalidationUpstream(
         return null;
     }
 
-    private bool IsUsable(ClusterNode node) =>
-        !node.IsLeaving && !node.IsEjected(time.GetTimestamp()) && nodes.All.Contains(node);
+    private bool IsUsable(ClusterNode node) => node.IsUsable(time.GetTimestamp()) && nodes.All.Contains(node);
 
     private void LogIfNodeChanged(string node)
     {

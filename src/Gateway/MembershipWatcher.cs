@@ -128,8 +128,7 @@ internal sealed partial class MembershipWatcher(
         {
             if (previous is not null)
             {
-                bool isUsable = !previous.IsLeaving && !previous.IsEjected(now) && nodes.All.Contains(previous);
-                if (isUsable)
+                if (previous.IsUsable(now) && nodes.All.Contains(previous))
                 {
                     return previous;
                 }

@@ -100,7 +100,7 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
         for (uint i = 0; i < nodes.Length; i++)
         {
             ClusterNode node = nodes[(next + i) % nodes.Length];
-            if (!node.IsEjected(now) && !node.IsLeaving)
+            if (node.IsUsable(now))
             {
                 return node;
             }

@@ -88,7 +88,6 @@ static async Task RunUntilStoppedAsync(WebApplication app)
     Task report = ServiceReport.RunAsync(
         () => ServiceState.Of(cluster.NotReadyReason, cluster.Availability.Reason),
         CheckThreadPoolAsync,
-        TimeProvider.System,
         app.Lifetime.ApplicationStopping
     );
     await app.WaitForShutdownAsync();

@@ -49,16 +49,17 @@ internal sealed partial class ClusterMonitor(
         KeyStats[] ranking = HotKeyRanking.Merge(processes);
 
         string[] keys = [.. ranking.Select(static key => key.Key)];
-        HeldKeys[] held = await Task.WhenAll(reachable.Select(node => AskWhichKeysAreHeldAsync(node.Name, keys)));
+        string[] names = [.. reachable.Select(static node => node.Name)];
+        bool[]?[] held = await Task.WhenAll(names.Select(name => AskWhichKeysAreHeldAsync(name, keys)));
 
         // For each key of the ranking, the names of the nodes that hold it.
-        string[][] holders = [.. Enumerable.Range(0, keys.Length).Select(index => HoldersOf(index, held))];
+        string[][] holders = [.. keys.Select((_, key) => names.Where((_, node) => held[node]?[key] == true).ToArray())];
         HotKey[] hotKeys =
         [
             .. ranking.Take(HotKeys.MaxKeys).Select((key, i) => new HotKey(key.Key, key.Reads, holders[i])),
         ];
 
-        int[] holderCounts = [.. holders.Select(static names => names.Length)];
+        int[] holderCounts = [.. holders.Select(static ofKey => ofKey.Length)];
 
         // The primary holds every replicated key, so the number of its keys is the number of keys in the cluster. The
         // result is 0 if no primary answered.
@@ -94,9 +95,6 @@ internal sealed partial class ClusterMonitor(
         );
     }
 
-    private static string[] HoldersOf(int keyIndex, HeldKeys[] held) =>
-        [.. held.Where(node => node.Holds is not null && node.Holds[keyIndex]).Select(static node => node.Name)];
-
     private Task<NodeReply[]> AskNodesAsync(bool withHotKeys) =>
         Task.WhenAll(members.Current.Names.Select(name => AskNodeAsync(name, withHotKeys)));
 
@@ -110,15 +108,9 @@ internal sealed partial class ClusterMonitor(
         return new NodeReply(name, await CallAsync(name, grain => grain.ReadStatsAsync(withHotKeys)));
     }
 
-    private async Task<HeldKeys> AskWhichKeysAreHeldAsync(string name, string[] keys)
-    {
-        if (name == self.Name)
-        {
-            return new HeldKeys(name, await self.HoldsAsync(keys));
-        }
-
-        return new HeldKeys(name, await CallAsync(name, grain => grain.HoldsAsync(keys)));
-    }
+    // Returns one element for each key, true if the node holds the key. Returns null if the node did not answer.
+    private async Task<bool[]?> AskWhichKeysAreHeldAsync(string name, string[] keys) =>
+        name == self.Name ? await self.HoldsAsync(keys) : await CallAsync(name, grain => grain.HoldsAsync(keys));
 
     // Any exception means that the node did not answer.
     private async Task<T?> CallAsync<T>(string node, Func<IStatsGrain, Task<T>> call)
@@ -144,9 +136,6 @@ internal sealed partial class ClusterMonitor(
 
     // Stats is null if the node did not answer.
     private sealed record NodeReply(string Name, NodeStats? Stats);
-
-    // Holds has one element for each asked key, true if the node holds the key. It is null if the node did not answer.
-    private sealed record HeldKeys(string Name, bool[]? Holds);
 
     [LoggerMessage(2063, LogLevel.Debug, "The statistics of {Node} are unknown: {Reason}")]
     private partial void LogNoAnswer(string node, string reason);

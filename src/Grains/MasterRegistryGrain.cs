@@ -55,7 +55,7 @@ internal sealed partial class MasterRegistryGrain(
                 KeepAlive = true,
             }
         );
-        LogActivated(logger);
+        LogActivated();
         return Task.CompletedTask;
     }
 
@@ -65,7 +65,7 @@ internal sealed partial class MasterRegistryGrain(
         // directory stops before this grain.
         if (reason.ReasonCode is not (DeactivationReasonCode.ShuttingDown or DeactivationReasonCode.DirectoryFailure))
         {
-            LogDeactivated(logger, reason.ReasonCode);
+            LogDeactivated(reason.ReasonCode);
         }
 
         return Task.CompletedTask;
@@ -119,7 +119,7 @@ internal sealed partial class MasterRegistryGrain(
             await _registry.TickAsync();
             if (_tickLogFilter.OnSuccess())
             {
-                LogTickRecovered(logger);
+                LogTickRecovered();
             }
 
             MoveIfMisplaced();
@@ -129,24 +129,20 @@ internal sealed partial class MasterRegistryGrain(
             // The voters, which store the view, are unavailable. The next tick starts over.
             if (_tickLogFilter.OnFailure(exception.Message))
             {
-                LogTickFailed(logger, exception.Message);
+                LogTickFailed(exception.Message);
             }
         }
     }
 
-    [LoggerMessage(
-        EventId = 2001,
-        Level = LogLevel.Warning,
-        Message = "The registry cannot check the masters and will retry: {Reason}"
-    )]
-    private static partial void LogTickFailed(ILogger logger, string reason);
+    [LoggerMessage(2001, LogLevel.Warning, "The registry cannot check the masters and will retry: {Reason}")]
+    private partial void LogTickFailed(string reason);
 
-    [LoggerMessage(EventId = 2002, Level = LogLevel.Information, Message = "The registry checks the masters again")]
-    private static partial void LogTickRecovered(ILogger logger);
+    [LoggerMessage(2002, LogLevel.Information, "The registry checks the masters again")]
+    private partial void LogTickRecovered();
 
-    [LoggerMessage(EventId = 2003, Level = LogLevel.Information, Message = "The registry runs on this node")]
-    private static partial void LogActivated(ILogger logger);
+    [LoggerMessage(2003, LogLevel.Information, "The registry runs on this node")]
+    private partial void LogActivated();
 
-    [LoggerMessage(EventId = 2004, Level = LogLevel.Information, Message = "The registry leaves this node: {Reason}")]
-    private static partial void LogDeactivated(ILogger logger, DeactivationReasonCode reason);
+    [LoggerMessage(2004, LogLevel.Information, "The registry leaves this node: {Reason}")]
+    private partial void LogDeactivated(DeactivationReasonCode reason);
 }

@@ -75,7 +75,7 @@ static async Task RunNodesAsync(StartupOptions options, CancellationToken stop)
     await using var nodes = new NodeGroup(options, logs, clustering, console);
 
     // Reports the nodes' state to systemd, and tells systemd's watchdog that the nodes are alive.
-    Task reporting = ServiceReport.RunAsync(() => nodes.State, nodes.IsAliveAsync, TimeProvider.System, stop);
+    Task reporting = ServiceReport.RunAsync(() => nodes.State, nodes.IsAliveAsync, stop);
 
     await nodes.StartAsync(stop);
     console.PrintBanner(StartupBanner.Text(options));

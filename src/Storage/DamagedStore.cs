@@ -63,7 +63,7 @@ internal sealed class DamagedStore : IDisposable
         {
             db?.Dispose();
             EngineRepair.Run(path);
-            db = RocksDb.OpenReadOnly(path, blockCacheBytes);
+            db = RocksDb.Open(path, blockCacheBytes, isReadOnly: true);
         }
 
         return new DamagedStore(db, requiredEngineSequence);
@@ -166,11 +166,9 @@ internal sealed class DamagedStore : IDisposable
         {
             // Reads each meta row by its key. A scan would fail at a damaged table file, even if the write-ahead log
             // has newer copies of all rows in that file.
-            byte[]? Get(byte[] name) => _db.Get(ColumnFamily.Meta, name);
-            StoreState state = MetaRows.Read(Get);
-            Id = Get(MetaRows.Identity.ToArray()) is { } identity
-                ? MetaRows.ReadIdentity(identity).StoreId
-                : Guid.Empty;
+            StoreState state = MetaRows.Read(_db);
+            byte[]? identity = _db.Get(ColumnFamily.Meta, MetaRows.Identity);
+            Id = identity is null ? Guid.Empty : MetaRows.ReadIdentity(identity).StoreId;
             ImmutableList<Batch>.Builder pending = ImmutableList.CreateBuilder<Batch>();
             var applied = new List<Batch>();
             using ReadableRows rows = Rows(ColumnFamily.Pending);
@@ -194,7 +192,7 @@ internal sealed class DamagedStore : IDisposable
             IsLogIntact =
                 !isWalCut
                 && Id != Guid.Empty
-                && Get(MetaRows.Summary.ToArray()) is { } summary
+                && _db.Get(ColumnFamily.Meta, MetaRows.Summary) is { } summary
                 && MetaRows.ReadLogEnd(summary) == state.Last;
             return state;
         }

@@ -96,20 +96,6 @@ internal sealed class Engine : IDisposable
         }
     }
 
-    /// <summary>Runs an action between <see cref="Enter"/> and <see cref="Exit"/>.</summary>
-    public void Use(Action run)
-    {
-        Enter();
-        try
-        {
-            run();
-        }
-        finally
-        {
-            Exit();
-        }
-    }
-
     /// <summary>True once closing has begun. Long reads stop then.</summary>
     public bool IsClosing => Volatile.Read(ref _users) < 0;
 
@@ -207,9 +193,10 @@ internal sealed class Engine : IDisposable
     {
         foreach (ColumnFamily family in Enum.GetValues<ColumnFamily>())
         {
-            using var options = new FlushOptions();
+            nint options = Native.rocksdb_flushoptions_create();
             nint error = 0;
-            Native.rocksdb_flush_cf(_db.Handle, options.Handle, _db[family], ref error);
+            Native.rocksdb_flush_cf(_db.Handle, options, _db[family], ref error);
+            Native.rocksdb_flushoptions_destroy(options);
             Check(error, "flushing");
         }
     }
@@ -340,12 +327,5 @@ internal sealed class Engine : IDisposable
                 isDamage: true
             );
         }
-    }
-
-    private sealed class FlushOptions : IDisposable
-    {
-        public nint Handle { get; } = Native.rocksdb_flushoptions_create();
-
-        public void Dispose() => Native.rocksdb_flushoptions_destroy(Handle);
     }
 }

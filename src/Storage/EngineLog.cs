@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.Numerics;
-using System.Runtime.InteropServices;
 
 namespace Diststore.Storage;
 
@@ -120,15 +119,9 @@ internal static class EngineLog
     private static uint ChecksumOf(ReadOnlySpan<byte> data)
     {
         uint sum = uint.MaxValue;
-        foreach (ulong word in MemoryMarshal.Cast<byte, ulong>(data))
+        foreach (byte next in data)
         {
-            sum = BitOperations.Crc32C(sum, word);
-        }
-
-        int trailingCount = data.Length % sizeof(ulong);
-        foreach (byte trailingByte in data[^trailingCount..])
-        {
-            sum = BitOperations.Crc32C(sum, trailingByte);
+            sum = BitOperations.Crc32C(sum, next);
         }
 
         return Masked(sum);

@@ -31,19 +31,18 @@ internal static class EngineOptions
     private const uint FilterPartitionBytes = 8 << 10;
     private const int BloomBitsPerKey = 10; // about 1 % false positives
 
-    public static string Name(ColumnFamily family) =>
-        family switch
-        {
-            ColumnFamily.Meta => "default",
-            ColumnFamily.Entries => "entries",
-            ColumnFamily.Changes => "changes",
-            ColumnFamily.Pending => "pending",
-            ColumnFamily.Tombstones => "tombstones",
-            ColumnFamily.Local => "local",
-            ColumnFamily.Expiries => "expiries",
-            ColumnFamily.Values => "values",
-            _ => throw new ArgumentOutOfRangeException(nameof(family), family, null),
-        };
+    /// <summary>The names of the column families on disk, indexed by <see cref="ColumnFamily"/>.</summary>
+    public static readonly string[] Names =
+    [
+        "default",
+        "entries",
+        "changes",
+        "pending",
+        "tombstones",
+        "local",
+        "expiries",
+        "values",
+    ];
 
     /// <summary>Returns the options of the whole database. The write buffers grow with the block cache.</summary>
     public static DatabaseOptions Database(long blockCacheBytes = 0)

@@ -276,7 +276,7 @@ internal sealed class EntryReader : IDisposable
 
         bool ReadPart(int[] part)
         {
-            _engine.Use(() => Array.ForEach(part, read));
+            Array.ForEach(part, read);
             return true; // RunAsync needs a result
         }
 
@@ -284,7 +284,7 @@ internal sealed class EntryReader : IDisposable
         var reads = new List<Task>(parts);
         foreach (int[] part in indexes.Chunk(partSize))
         {
-            reads.Add(threads.RunAsync(() => ReadPart(part)));
+            reads.Add(threads.RunAsync(() => _engine.Use(() => ReadPart(part))));
         }
 
         await Task.WhenAll(reads);

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 
@@ -124,48 +125,49 @@ internal static class MetaRows
     }
 
     /// <summary>Reads the state without its pending batches.</summary>
-    public static StoreState Read(Func<byte[], byte[]?> get)
+    public static StoreState Read(RocksDb db)
     {
-        if (get(Summary.ToArray()) is not { } summaryRow)
+        byte[]? Get(ReadOnlySpan<byte> name) => db.Get(ColumnFamily.Meta, name);
+        if (Get(Summary) is not { } summaryRow)
         {
             return StoreState.Empty;
         }
 
         StoreState state = ReadSummary(summaryRow);
-        if (get(Epochs.ToArray()) is { } epochs)
+        if (Get(Epochs) is { } epochs)
         {
             state = state with { Epochs = ReadEpochs(epochs) };
         }
 
-        if (get(Groups.ToArray()) is { } groups)
+        if (Get(Groups) is { } groups)
         {
             IEnumerable<long> counts = groups.Chunk(sizeof(long)).Select(static count => new RowReader(count).Long());
             state = state with { KeyCounts = new KeyCounts([.. counts]) };
         }
 
-        if (get(ClusterIdentity.ToArray()) is { } cluster)
+        if (Get(ClusterIdentity) is { } cluster)
         {
             state = state with { ClusterIdentity = new RowReader(cluster).Id() };
         }
 
-        if (get(View.ToArray()) is { Length: > 0 } view)
+        if (Get(View) is { Length: > 0 } view)
         {
             state = state with { View = ReadView(view) with { ClusterIdentity = state.ClusterIdentity } };
         }
 
-        if (get(Candidate.ToArray()) is { } candidate)
+        if (Get(Candidate) is { } candidate)
         {
             var reader = new RowReader(candidate);
             state = state with { CandidateEpoch = reader.Long() };
             state = state with { Candidate = reader.Flag() ? ReadMaster(ref reader) : null };
         }
 
-        if (get(Cursor.ToArray()) is { } cursor)
+        if (Get(Cursor) is { } cursor)
         {
             state = state with { Cursor = ReadCursor(cursor) };
         }
 
-        if (get(SyncedThrough.ToArray()) is { } syncedThrough)
+        if (Get(SyncedThrough) is { } syncedThrough)
         {
             var reader = new RowReader(syncedThrough);
             state = state with { SyncedThrough = reader.Flag() ? reader.Position() : null };

@@ -4,12 +4,14 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
+using Microsoft.Extensions.Logging;
 
 namespace Diststore.Storage;
 
 /// <summary>The quarantined stores of a data directory, with their descriptions. Thread-safe.</summary>
 /// <param name="options">The data directory's options.</param>
-public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
+/// <param name="openStore">The store in the data directory, if it is open.</param>
+public sealed partial class Quarantine(RocksStoreOptions options, IStore? openStore = null) : IQuarantine, IDisposable
 {
     private readonly QuarantineFolders _folders = new(options.Path);
     private readonly QuarantineReaders _readers = new(options.TimeProvider);
@@ -20,7 +22,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     private readonly SemaphoreSlim _readGate = new(1);
     private volatile IReadOnlyList<QuarantinedStore> _cachedStores = [];
 
-    /// <inheritdoc cref="IQuarantine.All"/>
+    /// <inheritdoc/>
     public IReadOnlyList<QuarantinedStore> All
     {
         get
@@ -54,17 +56,9 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     /// <summary>Returns the folder of a quarantined store.</summary>
     public string PathOf(QuarantinedStore store) => _folders.PathOf(store.Name);
 
-    /// <inheritdoc cref="IQuarantine.MarkForQuarantine"/>
-    /// <param name="reason">The reason, for programs.</param>
-    /// <param name="text">The reason as a sentence without a full stop.</param>
-    /// <param name="storeId">The id of the store in the data directory.</param>
-    /// <param name="state">The state of the store in the data directory.</param>
-    public void MarkForQuarantine(QuarantineReason reason, string text, Guid storeId, StoreState state)
-    {
-        DateTimeOffset now = options.TimeProvider.GetUtcNow();
-        QuarantinedStore store = QuarantinedStore.Of(reason, text, now, storeId, state);
-        _folders.Mark(now, Serialize(store, hasLocalEntriesToCopy: true));
-    }
+    /// <inheritdoc/>
+    public void MarkForQuarantine(QuarantineReason reason, string text) =>
+        Mark(reason, text, openStore?.Id ?? Guid.Empty, openStore?.State ?? StoreState.Empty);
 
     /// <summary>
     /// Marks the damaged store in the data directory for quarantine. Reads the store's id and state for the
@@ -76,8 +70,8 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         StoreState state = StoreState.Empty;
         try
         {
-            using RocksDb db = RocksDb.OpenReadOnly(options.Path, options.BlockCacheBytes);
-            state = MetaRows.Read(name => db.Get(ColumnFamily.Meta, name));
+            using RocksDb db = RocksDb.Open(options.Path, options.BlockCacheBytes, isReadOnly: true);
+            state = MetaRows.Read(db);
             id = MetaRows.ReadIdentity(db.Get(ColumnFamily.Meta, MetaRows.Identity)).StoreId;
         }
         catch (Exception e) when (RowFormat.IsDamage(e))
@@ -85,10 +79,10 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
             // The description then has no id.
         }
 
-        MarkForQuarantine(QuarantineReason.Damaged, text, id, state);
+        Mark(QuarantineReason.Damaged, text, id, state);
     }
 
-    /// <inheritdoc cref="IQuarantine.UpdateDescription"/>
+    /// <inheritdoc/>
     public void UpdateDescription(QuarantinedStore store)
     {
         bool hasLocalEntriesToCopy = ReadDescription(store.Name).HasLocalEntries;
@@ -96,14 +90,10 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         _cachedStores = []; // makes All read the descriptions again
     }
 
-    /// <inheritdoc cref="IQuarantine.Delete"/>
-    public void Delete(QuarantinedStore store)
-    {
-        _readers.Close();
-        _folders.Delete(store.Name);
-    }
+    /// <inheritdoc/>
+    public void Delete(QuarantinedStore store) => _ = Task.Run(() => DeleteOrLog(store));
 
-    /// <inheritdoc cref="IQuarantine.ReadVersionAsync"/>
+    /// <inheritdoc/>
     public async ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted)
     {
         IReadOnlyList<QuarantinedStore> stores = All;
@@ -115,7 +105,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         return await RunReadAsync(() => _readers.Read(stores.Select(PathOf), wanted));
     }
 
-    /// <inheritdoc cref="IQuarantine.ReadIndexAsync"/>
+    /// <inheritdoc/>
     public async ValueTask<KeyVersion[]> ReadIndexAsync(long after)
     {
         IReadOnlyList<QuarantinedStore> stores = All;
@@ -127,17 +117,79 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         return await RunReadAsync(() => _readers.ReadIndex(stores.Select(PathOf), after));
     }
 
-    /// <inheritdoc cref="IQuarantine.RepairAsync"/>
-    /// <param name="damaged">The quarantined store.</param>
-    /// <param name="storeId">The id of the store in the data directory.</param>
-    /// <param name="state">The state of the store in the data directory.</param>
-    /// <param name="source">Supplies the versions that the quarantined store lacks.</param>
-    /// <param name="cancellationToken">Stops the repair.</param>
+    /// <inheritdoc/>
     /// <exception cref="StoreOpenException">Nothing can be read, or the new store cannot be written.</exception>
-    public async Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(
+    public Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(
         QuarantinedStore damaged,
-        Guid storeId,
-        StoreState state,
+        IRepairSource source,
+        CancellationToken cancellationToken
+    ) => Task.Run(() => RepairOnThreadPoolAsync(damaged, source, cancellationToken), cancellationToken);
+
+    /// <summary>
+    /// Copies the readable local-only entries of newly quarantined stores into <paramref name="to"/>, because no other
+    /// node has these entries. Then deletes each of these stores whose reason is
+    /// <see cref="QuarantineReason.Replaced"/>. After an interruption, the next call copies the entries again.
+    /// </summary>
+    /// <returns>The number of copied entries.</returns>
+    /// <exception cref="StoreFailedException"><paramref name="to"/> accepts no writes.</exception>
+    public int CopyLocalEntries(RocksStore to)
+    {
+        int copied = 0;
+        foreach (QuarantinedStore store in All)
+        {
+            if (!ReadDescription(store.Name).HasLocalEntries)
+            {
+                continue;
+            }
+
+            copied += CopyLocalEntries(PathOf(store), to);
+            if (store.Reason == QuarantineReason.Replaced)
+            {
+                DeleteNow(store);
+            }
+            else
+            {
+                _folders.WriteDescription(store.Name, Serialize(store, hasLocalEntriesToCopy: false));
+            }
+        }
+
+        return copied;
+    }
+
+    /// <summary>Closes the quarantined stores that were read.</summary>
+    public void Dispose()
+    {
+        _readers.Dispose();
+        _readGate.Dispose();
+    }
+
+    private void Mark(QuarantineReason reason, string text, Guid storeId, StoreState state)
+    {
+        DateTimeOffset now = options.TimeProvider.GetUtcNow();
+        QuarantinedStore store = QuarantinedStore.Of(reason, text, now, storeId, state);
+        _folders.Mark(now, Serialize(store, hasLocalEntriesToCopy: true));
+    }
+
+    private void DeleteOrLog(QuarantinedStore store)
+    {
+        try
+        {
+            DeleteNow(store);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            LogNotDeleted(options.Logger, PathOf(store), e.Message);
+        }
+    }
+
+    private void DeleteNow(QuarantinedStore store)
+    {
+        _readers.Close();
+        _folders.Delete(store.Name);
+    }
+
+    private async Task<(RepairAttempt Attempt, bool IsUsed)> RepairOnThreadPoolAsync(
+        QuarantinedStore damaged,
         IRepairSource source,
         CancellationToken cancellationToken
     )
@@ -162,56 +214,13 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         if (replacesStore)
         {
             _folders.MarkRepairedReady();
-            MarkForQuarantine(
-                QuarantineReason.Replaced,
-                $"the repaired store of {damaged.Name} takes its place",
-                storeId,
-                state
-            );
+            MarkForQuarantine(QuarantineReason.Replaced, $"the repaired store of {damaged.Name} takes its place");
         }
 
         // The attempt is recorded last. If the process ends before this line, the description shows no new attempt, and
         // the repair runs again.
         UpdateDescription(damaged with { Repair = attempt });
         return (attempt, replacesStore);
-    }
-
-    /// <summary>
-    /// Copies the readable local-only entries of newly quarantined stores into <paramref name="to"/>, because no other
-    /// node has these entries. Then deletes each of these stores whose reason is
-    /// <see cref="QuarantineReason.Replaced"/>. After an interruption, the next call copies the entries again.
-    /// </summary>
-    /// <returns>The number of copied entries.</returns>
-    /// <exception cref="StoreFailedException"><paramref name="to"/> accepts no writes.</exception>
-    public int CopyLocalEntries(RocksStore to)
-    {
-        int copied = 0;
-        foreach (QuarantinedStore store in All)
-        {
-            if (!ReadDescription(store.Name).HasLocalEntries)
-            {
-                continue;
-            }
-
-            copied += CopyLocalEntries(PathOf(store), to);
-            if (store.Reason == QuarantineReason.Replaced)
-            {
-                Delete(store);
-            }
-            else
-            {
-                _folders.WriteDescription(store.Name, Serialize(store, hasLocalEntriesToCopy: false));
-            }
-        }
-
-        return copied;
-    }
-
-    /// <summary>Closes the quarantined stores that were read.</summary>
-    public void Dispose()
-    {
-        _readers.Dispose();
-        _readGate.Dispose();
     }
 
     private async Task<T> RunReadAsync<T>(Func<T> read)
@@ -363,4 +372,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     )]
     [JsonSerializable(typeof(Description))]
     private sealed partial class QuarantineJson : JsonSerializerContext;
+
+    [LoggerMessage(4, LogLevel.Warning, "The quarantined store {Path} cannot be deleted: {Reason}")]
+    private static partial void LogNotDeleted(ILogger logger, string path, string reason);
 }

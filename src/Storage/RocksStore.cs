@@ -15,9 +15,9 @@ namespace Diststore.Storage;
 /// Implements <see cref="IStore"/> on RocksDB (the engine). One thread writes and fsyncs, see
 /// <see cref="GroupCommitter"/>. Reads run on the caller's thread if the data is in memory, otherwise on
 /// <see cref="ReadThreads"/>. After a failed write or detected damage, the store accepts no more writes until it is
-/// reopened. This class also implements <see cref="IQuarantine"/>, by passing each call on to <c>_quarantine</c>.
+/// reopened.
 /// </summary>
-public sealed partial class RocksStore : IStore, IQuarantine
+public sealed partial class RocksStore : IStore
 {
     // Scans for replication (the pages of a learner's sync, and changes) have their own threads. All other scans, such
     // as listings, expiry, scrubs and backups, share the listing threads.
@@ -47,7 +47,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     {
         _options = options;
         _directory = directory;
-        _quarantine = new Quarantine(options);
+        _quarantine = new Quarantine(options, this);
         Id = opened.Id;
         _engine = new Engine(db, OnFailed, options.RowCacheBytes);
         var cache = new EntryCache(options.EntryCacheBytes);
@@ -85,10 +85,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     public bool IsMarkedForQuarantine => _quarantine.IsMarked;
 
     /// <inheritdoc/>
-    IQuarantine IStore.Quarantine => this;
-
-    /// <inheritdoc/>
-    IReadOnlyList<QuarantinedStore> IQuarantine.All => _quarantine.All;
+    public IQuarantine Quarantine => _quarantine;
 
     internal StorageInstruments Instruments => _instruments;
 
@@ -131,29 +128,6 @@ public sealed partial class RocksStore : IStore, IQuarantine
             throw;
         }
     }
-
-    /// <inheritdoc/>
-    void IQuarantine.MarkForQuarantine(QuarantineReason reason, string text) =>
-        _quarantine.MarkForQuarantine(reason, text, Id, State);
-
-    /// <inheritdoc/>
-    void IQuarantine.UpdateDescription(QuarantinedStore store) => _quarantine.UpdateDescription(store);
-
-    /// <inheritdoc/>
-    void IQuarantine.Delete(QuarantinedStore store) => _ = Task.Run(() => DeleteQuarantined(store));
-
-    /// <inheritdoc/>
-    ValueTask<Entry?> IQuarantine.ReadVersionAsync(KeyVersion wanted) => _quarantine.ReadVersionAsync(wanted);
-
-    /// <inheritdoc/>
-    ValueTask<KeyVersion[]> IQuarantine.ReadIndexAsync(long after) => _quarantine.ReadIndexAsync(after);
-
-    /// <inheritdoc/>
-    Task<(RepairAttempt Attempt, bool IsUsed)> IQuarantine.RepairAsync(
-        QuarantinedStore damaged,
-        IRepairSource source,
-        CancellationToken cancellationToken
-    ) => Task.Run(() => _quarantine.RepairAsync(damaged, Id, State, source, cancellationToken), cancellationToken);
 
     /// <summary>
     /// Deletes the store in a folder, damaged or not. The next start creates a store with a new id. Use this only if
@@ -410,25 +384,8 @@ public sealed partial class RocksStore : IStore, IQuarantine
     }
 
     /// <inheritdoc/>
-    public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows)
-    {
-        StoreState state = State;
-        if (since >= state.Applied.Sequence)
-        {
-            return new(
-                new ChangeIndexPage(
-                    [],
-                    state.Applied.Sequence,
-                    IsComplete: true,
-                    state.Applied,
-                    state.Epochs,
-                    state.CompactedThrough
-                )
-            );
-        }
-
-        return RunScanAsync(_replicationScans, () => _scanner.ReadChangeIndex(since, maxRows));
-    }
+    public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows) =>
+        RunScanAsync(_replicationScans, () => _scanner.ReadChangeIndex(since, maxRows));
 
     /// <inheritdoc/>
     public ValueTask<ScrubResult?> ScrubAsync(bool restart) => RunScanAsync(_listingScans, () => ScrubStep(restart));
@@ -513,7 +470,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     }
 
     /// <summary>Writes the rows in RocksDB's memory to its table files. For tests that damage those files.</summary>
-    internal void Flush() => _engine.Use(_engine.Flush);
+    internal void Flush() => _engine.Flush();
 
     private static Task RunOnOwnThreadAsync(Action action) =>
         Task.Factory.StartNew(action, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
@@ -534,18 +491,6 @@ public sealed partial class RocksStore : IStore, IQuarantine
         }
 
         return result;
-    }
-
-    private void DeleteQuarantined(QuarantinedStore store)
-    {
-        try
-        {
-            _quarantine.Delete(store);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            LogNotDeleted(_options.Logger, _quarantine.PathOf(store), e.Message);
-        }
     }
 
     private ValueTask<T> RunScanAsync<T>(ReadThreads threads, Func<T> read) =>
@@ -588,9 +533,6 @@ public sealed partial class RocksStore : IStore, IQuarantine
 
     [LoggerMessage(3, LogLevel.Critical, "The store in {Path} accepts no more writes until it is reopened")]
     private static partial void LogFailed(ILogger logger, Exception failure, string path);
-
-    [LoggerMessage(4, LogLevel.Warning, "The quarantined store {Path} cannot be deleted: {Reason}")]
-    private static partial void LogNotDeleted(ILogger logger, string path, string reason);
 }
 
 /// <summary>The store that a new cluster begins with.</summary>

@@ -25,7 +25,7 @@ internal sealed class RowBatch : IDisposable
 
     /// <param name="engine">The engine that the batch is written to.</param>
     /// <param name="reusedHeaders">
-    /// A dictionary from <see cref="NewHeaderDictionary"/>, which the constructor clears. Consecutive batches share one
+    /// The dictionary for the headers of the changed keys, which the constructor clears. Consecutive batches share one
     /// dictionary, to avoid allocating a large one for each batch.
     /// </param>
     public RowBatch(Engine engine, Dictionary<string, RowHeader?> reusedHeaders)
@@ -34,9 +34,6 @@ internal sealed class RowBatch : IDisposable
         _changedHeaders = reusedHeaders;
         _changedHeaders.Clear();
     }
-
-    /// <summary>Creates the dictionary in which a batch notes the headers of the changed keys.</summary>
-    public static Dictionary<string, RowHeader?> NewHeaderDictionary() => new(StringComparer.Ordinal);
 
     /// <summary>The total size in bytes of the keys and rows that were added so far.</summary>
     public long Bytes { get; private set; }

@@ -77,12 +77,7 @@ internal sealed class StoreBackup(Engine engine, EntryRows entryRows, ReadThread
                 using var quarantine = new Quarantine(options);
 
                 // The replaced store is not opened, so its id and state are unknown.
-                quarantine.MarkForQuarantine(
-                    QuarantineReason.Replaced,
-                    "a backup takes its place",
-                    Guid.Empty,
-                    StoreState.Empty
-                );
+                quarantine.MarkForQuarantine(QuarantineReason.Replaced, "a backup takes its place");
             }
 
             isRestored = true;

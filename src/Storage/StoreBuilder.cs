@@ -18,7 +18,7 @@ internal sealed class StoreBuilder : IDisposable
     private readonly RocksStoreOptions _options;
     private readonly DataDirectory _directory;
     private readonly Engine _engine;
-    private readonly Dictionary<string, RowHeader?> _reusedHeaders = RowBatch.NewHeaderDictionary();
+    private readonly Dictionary<string, RowHeader?> _reusedHeaders = [];
     private RowBatch _batch;
 
     // The counts of the batches that were written before _batch. All other members of this state stay empty.

@@ -40,7 +40,7 @@ internal static class StoreOpening
         // The watermark file records which sequence RocksDB had reached. requiredSequence is 0 if nothing was recorded.
         (long requiredSequence, bool isManifestCut) = ReadWatermark(path, directory);
         bool mayBeNew = requiredSequence == 0 && !directory.HasMoreDataThanNewStore;
-        if (mayBeNew && !HasAllFamilies(path))
+        if (mayBeNew && !ReadOrThrow(path, () => RocksDb.HasAllFamilies(path)))
         {
             return true; // the creation of the store was interrupted
         }
@@ -135,7 +135,7 @@ internal static class StoreOpening
     private static OpenedStore Load(RocksDb db)
     {
         Guid id = MetaRows.ReadIdentity(db.Get(ColumnFamily.Meta, MetaRows.Identity)).StoreId;
-        StoreState state = MetaRows.Read(name => db.Get(ColumnFamily.Meta, name));
+        StoreState state = MetaRows.Read(db);
         ImmutableList<Batch>.Builder pending = ImmutableList.CreateBuilder<Batch>();
         using Iterator rows = db.Scan(ColumnFamily.Pending, new EngineReadOptions());
         for (rows.Seek([]); rows.IsValid; rows.Next())
@@ -162,18 +162,13 @@ internal static class StoreOpening
     {
         try
         {
-            return isReadOnly
-                ? RocksDb.OpenReadOnly(options.Path, options.BlockCacheBytes)
-                : RocksDb.Open(options.Path, options.BlockCacheBytes);
+            return RocksDb.Open(options.Path, options.BlockCacheBytes, isReadOnly);
         }
         catch (RocksDbException e)
         {
             throw ToOpenException(options.Path, e);
         }
     }
-
-    private static bool HasAllFamilies(string path) =>
-        ReadOrThrow(path, () => RocksDb.FamiliesOf(path)).Count == Enum.GetValues<ColumnFamily>().Length;
 
     private static DurableWatermark ReadWatermark(string path, DataDirectory directory)
     {

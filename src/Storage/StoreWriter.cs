@@ -33,7 +33,7 @@ internal sealed class StoreWriter(
 
     private readonly Guid _storeId = opened.Id;
     private readonly RowWriter _rowBuffer = new();
-    private readonly Dictionary<string, RowHeader?> _reusedHeaders = RowBatch.NewHeaderDictionary();
+    private readonly Dictionary<string, RowHeader?> _reusedHeaders = [];
     private volatile StoreState _state = opened.State;
     private long _manifestLengthAtFullMetaWrite = -1; // see WriteMeta
     private RangeCleanup? _cleanup; // set while one page of a full sync takes several calls of WritePage

@@ -28,12 +28,11 @@ internal sealed class BackupCommand : ClusterCommand
         Description = "Verify FILE and describe its content. Exit code 1: it is damaged.",
     };
 
-    public BackupCommand(SharedOptions shared, Terminal terminal)
+    public BackupCommand(SharedOptions shared)
         : base(
             "backup",
             "Write a consistent backup of the cluster to a file. Writes continue in the meantime.",
             shared,
-            terminal,
             "diststore backup monday.backup",
             "diststore backup /var/backups/diststore/ --keep 7",
             "diststore backup --verify monday.backup"
@@ -103,15 +102,8 @@ internal sealed class BackupCommand : ClusterCommand
 
         IReadOnlyList<string> deleted = keep is { } count ? DeleteOldBackups(file, count) : [];
         string deletedText = deleted.Count > 0 ? $"; {deleted.Count} older deleted" : "";
-        await Terminal.Text.WriteLineAsync(
-            OutputOf(parsed) switch
-            {
-                OutputKind.Json => CliJson.Line(new BackupOutput(file, bytes, deleted)),
-                OutputKind.Plain => file,
-                _ => $"{file}: {Bytes.Text(bytes)}{deletedText}",
-            }
-        );
-        return ExitCode.Success;
+        string table = $"{file}: {Bytes.Text(bytes)}{deletedText}";
+        return await PrintAsync(parsed, new BackupOutput(file, bytes, deleted), file, table);
     }
 
     private IReadOnlyList<string> DeleteOldBackups(string newestFile, int keep)

@@ -45,8 +45,7 @@ internal static class ChangeLines
             json.WriteString("kind", Kind(change));
             if (change.Info is { } info)
             {
-                ReadOnlySpan<byte> value = change.Entry is { } entry ? entry.Value.Span : default;
-                EntryJson.Write(json, info, value, hasValue: change.Entry is not null, withVersion: true);
+                EntryJson.Write(json, info, change.Entry);
             }
             else
             {

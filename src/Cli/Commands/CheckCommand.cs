@@ -37,12 +37,11 @@ internal sealed class CheckCommand : CliCommand
         HelpName = "TIME",
     };
 
-    public CheckCommand(SharedOptions shared, Terminal terminal)
+    public CheckCommand(SharedOptions shared)
         : base(
             "check",
             "Check the health of the cluster. Exit code 0: healthy, 1: warning, 2: critical or no response.",
             shared,
-            terminal,
             "diststore check",
             "diststore check --url http://10.0.0.11:8181,http://10.0.0.12:8181 --nodes 5",
             "diststore check --masters 1",
@@ -70,9 +69,8 @@ internal sealed class CheckCommand : CliCommand
             health = HealthOf(exception);
         }
 
-        bool isJson = OutputOf(parsed) == OutputKind.Json;
         var json = new CheckOutput(health.Level.ToString().ToLowerInvariant(), health.Findings);
-        await Terminal.Text.WriteLineAsync(isJson ? CliJson.Line(json) : health.Summary);
+        await PrintAsync(parsed, json, health.Summary);
         return (int)health.Level;
     }
 
@@ -82,7 +80,7 @@ internal sealed class CheckCommand : CliCommand
         ExpectedCluster expected = ParseExpectedCluster(parsed);
         TimeSpan wait = parsed.GetValue(_wait) is { } time ? Durations.Parse(time) : TimeSpan.Zero;
         long began = Stopwatch.GetTimestamp();
-        using DiststoreClient client = Shared.CreateClient(parsed, Terminal, CallTimeoutSeconds);
+        using DiststoreClient client = Shared.CreateClient(parsed, CallTimeoutSeconds);
         Health health = await CheckOnceAsync(client, expected, cancellationToken);
         while (health.Level != HealthLevel.Ok && Stopwatch.GetElapsedTime(began) < wait)
         {

@@ -43,12 +43,11 @@ internal sealed class CompletionCommand : CliCommand
 
     private readonly Argument<string> _shell = new("shell") { Description = "bash, zsh or fish.", HelpName = "SHELL" };
 
-    public CompletionCommand(SharedOptions shared, Terminal terminal)
+    public CompletionCommand(SharedOptions shared)
         : base(
             "completion",
             "Print a script that completes commands and options.",
             shared,
-            terminal,
             "source <(diststore completion bash)",
             "diststore completion fish > ~/.config/fish/completions/diststore.fish"
         )

@@ -22,12 +22,11 @@ internal sealed class DeleteCommand : ClusterCommand
     private readonly Option<bool> _yes = new("--yes", "-y") { Description = "Do not ask for confirmation." };
     private readonly Option<string?> _ifVersion = EntryOptions.IfVersion();
 
-    public DeleteCommand(SharedOptions shared, Terminal terminal)
+    public DeleteCommand(SharedOptions shared)
         : base(
             "delete",
             "Delete a key or all keys with a prefix.",
             shared,
-            terminal,
             "diststore delete greeting",
             "diststore delete --prefix sessions/ --yes"
         )
@@ -58,7 +57,7 @@ internal sealed class DeleteCommand : ClusterCommand
                 Condition = WriteConditions.Of(ifAbsent: false, parsed.GetValue(_ifVersion)),
             };
             WriteResult result = await client.DeleteAsync(key, options, cancellationToken);
-            return await Results.PrintAsync(Terminal, OutputOf(parsed), key, result);
+            return await PrintWriteAsync(parsed, key, result);
         }
 
         if (parsed.GetValue(_ifVersion) is not null)
@@ -77,23 +76,9 @@ internal sealed class DeleteCommand : ClusterCommand
             }
         }
 
-        long deleted;
-        if (all)
-        {
-            deleted = await client.DeleteAllAsync(cancellationToken);
-        }
-        else
-        {
-            deleted = await client.DeletePrefixAsync(prefix!, cancellationToken);
-        }
-        await Terminal.Text.WriteLineAsync(
-            OutputOf(parsed) switch
-            {
-                OutputKind.Json => CliJson.Line(new DeleteOutput(deleted)),
-                OutputKind.Plain => $"{deleted}",
-                _ => $"{deleted:N0} deleted",
-            }
-        );
-        return ExitCode.Success;
+        long deleted = prefix is null
+            ? await client.DeleteAllAsync(cancellationToken)
+            : await client.DeletePrefixAsync(prefix, cancellationToken);
+        return await PrintAsync(parsed, new DeleteOutput(deleted), $"{deleted}", $"{deleted:N0} deleted");
     }
 }

@@ -27,12 +27,11 @@ internal sealed class EventsCommand : ClusterCommand
         Description = "Also show new events until Ctrl-C.",
     };
 
-    public EventsCommand(SharedOptions shared, Terminal terminal)
+    public EventsCommand(SharedOptions shared)
         : base(
             "events",
             "Show the latest events, such as elections, lost nodes and syncs. The newest is the last line.",
             shared,
-            terminal,
             "diststore events",
             "diststore events --limit 10 --follow",
             "diststore events -o json | jq -r 'select(.level == \"bad\").text'"

@@ -28,12 +28,11 @@ internal sealed class ExportCommand : ClusterCommand
         HelpName = "PREFIX",
     };
 
-    public ExportCommand(SharedOptions shared, Terminal terminal)
+    public ExportCommand(SharedOptions shared)
         : base(
             "export",
             "Write keys, values, media types and expiry as lines of JSON for import.",
             shared,
-            terminal,
             "diststore export all.jsonl",
             "diststore export --prefix images/ | gzip > images.jsonl.gz"
         )
@@ -76,15 +75,12 @@ internal sealed class ExportCommand : ClusterCommand
             }
         }
 
-        await Terminal.Text.WriteLineAsync(
-            OutputOf(parsed) switch
-            {
-                OutputKind.Json => CliJson.Line(new ExportOutput(keyCount, startPosition)),
-                OutputKind.Plain => $"{keyCount}\t{startPosition}",
-                _ => $"{keyCount:N0} keys exported. Changes since the start: diststore watch --since {startPosition}",
-            }
+        return await PrintAsync(
+            parsed,
+            new ExportOutput(keyCount, startPosition),
+            $"{keyCount}\t{startPosition}",
+            $"{keyCount:N0} keys exported. Changes since the start: diststore watch --since {startPosition}"
         );
-        return ExitCode.Success;
     }
 
     private async Task<long> WriteAsync(

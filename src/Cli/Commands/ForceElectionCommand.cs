@@ -21,12 +21,11 @@ internal sealed class ForceElectionCommand : ClusterCommand
         Description = "Do not ask for confirmation. Acknowledged writes may be lost.",
     };
 
-    public ForceElectionCommand(SharedOptions shared, Terminal terminal)
+    public ForceElectionCommand(SharedOptions shared)
         : base(
             "force-election",
             "Make a node the primary if all masters in sync are lost for good. ACKNOWLEDGED WRITES MAY BE LOST.",
             shared,
-            terminal,
             "diststore force-election b"
         )
     {
@@ -60,12 +59,8 @@ internal sealed class ForceElectionCommand : ClusterCommand
         }
 
         ClusterState state = await client.Cluster.ForceElectionAsync(node, acceptDataLoss: true, cancellationToken);
-        return await ClusterText.PrintResultAsync(
-            Terminal,
-            OutputOf(parsed),
-            $"{node} begins a new history with its data: {ClusterText.DescribeMasters(state)}.",
-            state
-        );
+        string sentence = $"{node} begins a new history with its data: {ClusterText.DescribeMasters(state)}.";
+        return await PrintAsync(parsed, ClusterText.Output(state), sentence);
     }
 
     // Without acceptDataLoss, the cluster refuses the election and describes the data of each node.

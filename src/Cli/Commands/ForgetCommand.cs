@@ -13,12 +13,11 @@ internal sealed class ForgetCommand : CliCommand
     private readonly Argument<string> _node = new("node") { Description = "The name of the node.", HelpName = "NODE" };
     private readonly Option<string?> _config = Daemon.CreateConfigOption();
 
-    public ForgetCommand(SharedOptions shared, Terminal terminal)
+    public ForgetCommand(SharedOptions shared)
         : base(
             "forget",
             "Stop reporting a node that is down and will not come back. Run it on another node.",
             shared,
-            terminal,
             "diststore forget c"
         )
     {
@@ -35,7 +34,6 @@ internal sealed class ForgetCommand : CliCommand
             .. Daemon.SettingsArguments(parsed.GetValue(_config)),
         ];
         string report = await new Daemon(Terminal).RunAsync(arguments, cancellationToken);
-        await Shared.PrintReportAsync(parsed, Terminal, report);
-        return ExitCode.Success;
+        return await PrintAsync(parsed, new DoneOutput(report), report);
     }
 }

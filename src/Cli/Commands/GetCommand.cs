@@ -15,12 +15,11 @@ internal sealed class GetCommand : ClusterCommand
         Description = "Show every write that was acknowledged before.",
     };
 
-    public GetCommand(SharedOptions shared, Terminal terminal)
+    public GetCommand(SharedOptions shared)
         : base(
             "get",
             "Write the value of a key to standard output. Exit code 1: the key does not exist.",
             shared,
-            terminal,
             "diststore get greeting",
             "diststore get images/logo.png > logo.png",
             "diststore get --strong greeting -o json"

@@ -30,12 +30,11 @@ internal sealed class ImportCommand : ClusterCommand
         DefaultValueFactory = static _ => DefaultConnections,
     };
 
-    public ImportCommand(SharedOptions shared, Terminal terminal)
+    public ImportCommand(SharedOptions shared)
         : base(
             "import",
             "Store the entries of an export with their media types and expiry. Expired entries are skipped.",
             shared,
-            terminal,
             "diststore import all.jsonl",
             "zcat images.jsonl.gz | diststore import --dry-run"
         )
@@ -60,7 +59,7 @@ internal sealed class ImportCommand : ClusterCommand
         await using Stream stream = await FileNames.OpenInputAsync(Terminal, name, "the entries", cancellationToken);
         if (parsed.GetValue(_dryRun))
         {
-            return await CheckAsync(stream, OutputOf(parsed), cancellationToken);
+            return await CheckAsync(stream, parsed, cancellationToken);
         }
 
         var import = new Import(client, new FileLines(stream), connections);
@@ -77,11 +76,10 @@ internal sealed class ImportCommand : ClusterCommand
             return failure.Code;
         }
 
-        await PrintAsync(isDryRun: false, import.StoredCount, import.ExpiredCount, OutputOf(parsed));
-        return ExitCode.Success;
+        return await PrintCountsAsync(parsed, import.StoredCount, import.ExpiredCount);
     }
 
-    private async Task<int> CheckAsync(Stream stream, OutputKind output, CancellationToken cancellationToken)
+    private async Task<int> CheckAsync(Stream stream, ParseResult parsed, CancellationToken cancellationToken)
     {
         var lines = new FileLines(stream);
         long valid = 0;
@@ -117,20 +115,16 @@ internal sealed class ImportCommand : ClusterCommand
             Terminal.Report($"{invalid - MaxErrorsShown} more lines are invalid");
         }
 
-        await PrintAsync(isDryRun: true, valid, expired, output);
+        await PrintCountsAsync(parsed, valid, expired);
         return invalid == 0 ? ExitCode.Success : ExitCode.Usage;
     }
 
-    private Task PrintAsync(bool isDryRun, long keys, long expired, OutputKind output)
+    private Task<int> PrintCountsAsync(ParseResult parsed, long keys, long expired)
     {
+        bool isDryRun = parsed.GetValue(_dryRun);
+        object json = isDryRun ? new DryRunOutput(keys, expired) : new ImportOutput(keys, expired);
         string status = isDryRun ? "to import" : "imported";
-        string line = output switch
-        {
-            OutputKind.Json when isDryRun => CliJson.Line(new DryRunOutput(keys, expired)),
-            OutputKind.Json => CliJson.Line(new ImportOutput(keys, expired)),
-            OutputKind.Plain => $"{keys}\t{expired}",
-            _ => $"{keys:N0} keys {status}, {expired:N0} expired ones skipped",
-        };
-        return Terminal.Text.WriteLineAsync(line);
+        string table = $"{keys:N0} keys {status}, {expired:N0} expired ones skipped";
+        return PrintAsync(parsed, json, $"{keys}\t{expired}", table);
     }
 }

@@ -19,12 +19,11 @@ internal sealed class IncrCommand : ClusterCommand
 
     private readonly Option<string?> _ttl = EntryOptions.TimeToLive("If the key is created, delete it after this time");
 
-    public IncrCommand(SharedOptions shared, Terminal terminal)
+    public IncrCommand(SharedOptions shared)
         : base(
             "incr",
             "Add to an integer and print the result. A missing key counts as 0.",
             shared,
-            terminal,
             "diststore incr visits",
             "diststore incr stock/apples -5",
             "diststore incr requests/ann --ttl 60"
@@ -58,12 +57,8 @@ internal sealed class IncrCommand : ClusterCommand
             return ExitCode.Refused;
         }
 
-        await Terminal.Text.WriteLineAsync(
-            OutputOf(parsed) == OutputKind.Json
-                ? CliJson.Line(new IncrementOutput(key, result.Number, result.Version?.ToString()))
-                : $"{result.Number}"
-        );
-        return ExitCode.Success;
+        var json = new IncrementOutput(key, result.Number, result.Version?.ToString());
+        return await PrintAsync(parsed, json, $"{result.Number}");
     }
 
     private static bool IsIntegerWithLineFeed(DiststoreEntry? entry)

@@ -22,12 +22,11 @@ internal sealed class KeysCommand : ClusterCommand
         Description = "End each key with NUL and do not escape it, for xargs -0.",
     };
 
-    public KeysCommand(SharedOptions shared, Terminal terminal)
+    public KeysCommand(SharedOptions shared)
         : base(
             "keys",
             "List keys in the order of their UTF-8 bytes. Control characters and backslashes are escaped.",
             shared,
-            terminal,
             "diststore keys",
             "diststore keys images/",
             "diststore keys sessions/ --count",
@@ -61,8 +60,11 @@ internal sealed class KeysCommand : ClusterCommand
         if (parsed.GetValue(_count))
         {
             KeyCount count = await client.CountAsync(prefix, options: null, cancellationToken);
-            await Terminal.Text.WriteLineAsync(Line(count, output));
-            return ExitCode.Success;
+            string table = string.Create(
+                CultureInfo.InvariantCulture,
+                $"{count.Keys:N0} keys, {count.Bytes:N0} bytes of values"
+            );
+            return await PrintAsync(parsed, count, $"{count.Keys}", table);
         }
 
         if (output == OutputKind.Table && !isNulSeparated)
@@ -94,14 +96,6 @@ internal sealed class KeysCommand : ClusterCommand
 
         return ExitCode.Success;
     }
-
-    private static string Line(KeyCount count, OutputKind output) =>
-        output switch
-        {
-            OutputKind.Json => CliJson.Line(count),
-            OutputKind.Plain => $"{count.Keys}",
-            _ => string.Create(CultureInfo.InvariantCulture, $"{count.Keys:N0} keys, {count.Bytes:N0} bytes of values"),
-        };
 
     private static string Line(EntryInfo info, OutputKind output) =>
         output switch

@@ -20,12 +20,11 @@ internal sealed class MaintenanceCommand : ClusterCommand
 
     private readonly Option<bool> _end = new("--end") { Description = "End the maintenance." };
 
-    public MaintenanceCommand(SharedOptions shared, Terminal terminal)
+    public MaintenanceCommand(SharedOptions shared)
         : base(
             "maintenance",
             "Reserve the role of a master while it is stopped. It then syncs only the changes that it missed.",
             shared,
-            terminal,
             "diststore maintenance a --for 10m",
             "diststore maintenance a --end"
         )
@@ -57,7 +56,7 @@ internal sealed class MaintenanceCommand : ClusterCommand
         string sentence = ends
             ? $"The maintenance of {node} has ended. Its role is no longer reserved."
             : $"If {node} stops within {seconds} s, its role is reserved for {seconds} s.";
-        return await ClusterText.PrintResultAsync(Terminal, OutputOf(parsed), sentence, state);
+        return await PrintAsync(parsed, ClusterText.Output(state), sentence);
     }
 
     private static TimeSpan ParseDuration(string text)

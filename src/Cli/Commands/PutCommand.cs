@@ -42,12 +42,11 @@ internal sealed class PutCommand : ClusterCommand
     };
     private readonly Option<string?> _ifVersion = EntryOptions.IfVersion();
 
-    public PutCommand(SharedOptions shared, Terminal terminal)
+    public PutCommand(SharedOptions shared)
         : base(
             "put",
             "Store a value and print its version once all masters in sync have it.",
             shared,
-            terminal,
             "diststore put greeting hello",
             "diststore put images/logo.png --file logo.png --content-type image/png",
             "date | diststore put started --ttl 1h",
@@ -91,7 +90,7 @@ internal sealed class PutCommand : ClusterCommand
             result = await client.PutAsync(key, bytes, options, cancellationToken);
         }
 
-        return await Results.PrintAsync(Terminal, OutputOf(parsed), key, result);
+        return await PrintWriteAsync(parsed, key, result);
     }
 
     private static async Task<ReadOnlyMemory<byte>> ReadAllAsync(Stream from, CancellationToken cancellationToken)

@@ -31,12 +31,11 @@ internal sealed class RestoreCommand : CliCommand
     private readonly Option<string?> _config = Daemon.CreateConfigOption();
     private readonly Option<bool> _yes = new("--yes", "-y") { Description = "Do not ask for confirmation." };
 
-    public RestoreCommand(SharedOptions shared, Terminal terminal)
+    public RestoreCommand(SharedOptions shared)
         : base(
             "restore",
             "Replace the data of the whole cluster with a backup. Stop all nodes first.",
             shared,
-            terminal,
             "diststore restore monday.backup",
             "diststore restore --empty",
             "diststore restore --source a"
@@ -61,8 +60,7 @@ internal sealed class RestoreCommand : CliCommand
         }
 
         string report = await daemon.RunAsync(arguments, cancellationToken);
-        await Shared.PrintReportAsync(parsed, Terminal, report);
-        return ExitCode.Success;
+        return await PrintAsync(parsed, new DoneOutput(report), report);
     }
 
     private string[] OperationArguments(ParseResult parsed)

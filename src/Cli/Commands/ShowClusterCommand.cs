@@ -18,12 +18,11 @@ internal sealed class ShowClusterCommand : ClusterCommand
         Description = "Update the output every second until Ctrl-C.",
     };
 
-    public ShowClusterCommand(SharedOptions shared, Terminal terminal)
+    public ShowClusterCommand(SharedOptions shared)
         : base(
             "cluster",
             "Show the masters and all live nodes with their roles and replication lag.",
             shared,
-            terminal,
             "diststore cluster",
             "diststore cluster --watch",
             "diststore cluster -o json | jq -r '.masters.primary'"
@@ -40,14 +39,13 @@ internal sealed class ShowClusterCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
-        OutputKind output = OutputOf(parsed);
         if (!parsed.GetValue(_watch))
         {
-            await ShowAsync(output, await client.Cluster.GetAsync(cancellationToken));
+            await ShowAsync(parsed, await client.Cluster.GetAsync(cancellationToken));
             return ExitCode.Success;
         }
 
-        bool clearsScreen = output == OutputKind.Table && Terminal.IsOutputTerminal;
+        bool clearsScreen = OutputOf(parsed) == OutputKind.Table && Terminal.IsOutputTerminal;
         await RepeatAsync(UpdateAsync, cancellationToken);
         return ExitCode.Success;
 
@@ -59,20 +57,13 @@ internal sealed class ShowClusterCommand : ClusterCommand
                 await Terminal.Text.WriteAsync(ClearScreen);
             }
 
-            await ShowAsync(output, state);
+            await ShowAsync(parsed, state);
         }
     }
 
-    private async Task ShowAsync(OutputKind output, ClusterState state)
+    private async Task ShowAsync(ParseResult parsed, ClusterState state)
     {
-        await Terminal.Text.WriteLineAsync(
-            output switch
-            {
-                OutputKind.Table => ClusterText.Table(state),
-                OutputKind.Json => ClusterText.Json(state),
-                _ => ClusterText.Plain(state),
-            }
-        );
+        await PrintAsync(parsed, ClusterText.Output(state), ClusterText.Plain(state), ClusterText.Table(state));
         await Terminal.Text.FlushAsync(CancellationToken.None);
     }
 }

@@ -15,12 +15,11 @@ internal sealed class StepDownCommand : ClusterCommand
         Arity = ArgumentArity.ZeroOrOne,
     };
 
-    public StepDownCommand(SharedOptions shared, Terminal terminal)
+    public StepDownCommand(SharedOptions shared)
         : base(
             "step-down",
             "Move the role of a master to another node, without failed writes.",
             shared,
-            terminal,
             "diststore step-down a",
             "diststore step-down --url http://10.0.0.11:8181"
         ) => AddParameters(_node);
@@ -33,7 +32,7 @@ internal sealed class StepDownCommand : ClusterCommand
     )
     {
         string? node = parsed.GetValue(_node);
-        if (node is null && AddressesOf(parsed).Length > 1)
+        if (node is null && Shared.AddressesOf(parsed).Length > 1)
         {
             // The request could reach any of the addresses, so an arbitrary node would step down.
             string masters = ClusterText.DescribeMasters(await client.Cluster.GetAsync(cancellationToken));
@@ -41,11 +40,7 @@ internal sealed class StepDownCommand : ClusterCommand
         }
 
         ClusterState state = await client.Cluster.StepDownAsync(node, cancellationToken);
-        return await ClusterText.PrintResultAsync(
-            Terminal,
-            OutputOf(parsed),
-            $"{node ?? "The node"} has stepped down: {ClusterText.DescribeMasters(state)}.",
-            state
-        );
+        string sentence = $"{node ?? "The node"} has stepped down: {ClusterText.DescribeMasters(state)}.";
+        return await PrintAsync(parsed, ClusterText.Output(state), sentence);
     }
 }

@@ -17,12 +17,11 @@ internal sealed class TouchCommand : ClusterCommand
 
     private readonly Option<string?> _ifVersion = EntryOptions.IfVersion();
 
-    public TouchCommand(SharedOptions shared, Terminal terminal)
+    public TouchCommand(SharedOptions shared)
         : base(
             "touch",
             "Change the expiry of a key. Exit code 1: the key does not exist.",
             shared,
-            terminal,
             "diststore touch sessions/ann --ttl 30m",
             "diststore touch sessions/ann --ttl none"
         )
@@ -42,6 +41,6 @@ internal sealed class TouchCommand : ClusterCommand
         Expiry expiry = ttl == "none" ? Expiry.Never : Expiry.After(Durations.Parse(ttl));
         var options = new WriteOptions { Condition = WriteConditions.Of(ifAbsent: false, parsed.GetValue(_ifVersion)) };
         WriteResult result = await client.TouchAsync(key, expiry, options, cancellationToken);
-        return await Results.PrintAsync(Terminal, OutputOf(parsed), key, result);
+        return await PrintWriteAsync(parsed, key, result);
     }
 }

@@ -23,12 +23,11 @@ internal sealed class VotersCommand : CliCommand
 
     private readonly Option<bool> _yes = new("--yes", "-y") { Description = "With new: do not ask for confirmation." };
 
-    public VotersCommand(SharedOptions shared, Terminal terminal)
+    public VotersCommand(SharedOptions shared)
         : base(
             "voters",
             "Show or replace the nodes that keep the membership and the masters' view.",
             shared,
-            terminal,
             "diststore voters",
             "diststore voters replace 10.0.0.13 10.0.0.14"
         )

@@ -28,12 +28,11 @@ internal sealed class WatchCommand : ClusterCommand
     };
     private readonly Option<bool> _values = new("--values") { Description = "Include the values." };
 
-    public WatchCommand(SharedOptions shared, Terminal terminal)
+    public WatchCommand(SharedOptions shared)
         : base(
             "watch",
             "Show changes, one per line, until Ctrl-C.",
             shared,
-            terminal,
             "diststore watch --prefix sessions/",
             "diststore watch --key config --values",
             "diststore watch --since 3-1042 --once -o json"

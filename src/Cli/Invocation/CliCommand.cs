@@ -10,19 +10,11 @@ internal abstract class CliCommand : Command
     /// <param name="name">The name of the command.</param>
     /// <param name="description">One sentence.</param>
     /// <param name="shared">The options of all commands.</param>
-    /// <param name="terminal">The input and output.</param>
     /// <param name="examples">Complete command lines, at least one.</param>
-    protected CliCommand(
-        string name,
-        string description,
-        SharedOptions shared,
-        Terminal terminal,
-        params string[] examples
-    )
+    protected CliCommand(string name, string description, SharedOptions shared, params string[] examples)
         : base(name, description)
     {
         Shared = shared;
-        Terminal = terminal;
         Examples = examples;
         SetAction(RunSafelyAsync);
     }
@@ -31,13 +23,30 @@ internal abstract class CliCommand : Command
     public IReadOnlyList<string> Examples { get; }
 
     /// <summary>The input and output.</summary>
-    protected Terminal Terminal { get; }
+    protected Terminal Terminal => Shared.Terminal;
 
     /// <summary>The options of all commands.</summary>
     protected SharedOptions Shared { get; }
 
     /// <summary>Returns the output format.</summary>
-    protected OutputKind OutputOf(ParseResult parsed) => Shared.OutputOf(parsed, Terminal);
+    protected OutputKind OutputOf(ParseResult parsed) => Shared.OutputOf(parsed);
+
+    /// <summary>Prints a result in the chosen output format, and returns the exit code for success.</summary>
+    /// <param name="parsed">The command line.</param>
+    /// <param name="json">The result for JSON output, of a type that <see cref="CliJson"/> knows.</param>
+    /// <param name="plain">The line for plain output.</param>
+    /// <param name="table">The line for people, if it differs from <paramref name="plain"/>.</param>
+    protected async Task<int> PrintAsync(ParseResult parsed, object json, string plain, string? table = null)
+    {
+        string line = OutputOf(parsed) switch
+        {
+            OutputKind.Json => CliJson.Line(json),
+            OutputKind.Plain => plain,
+            _ => table ?? plain,
+        };
+        await Terminal.Text.WriteLineAsync(line);
+        return ExitCode.Success;
+    }
 
     /// <summary>Adds arguments and options.</summary>
     protected void AddParameters(params ReadOnlySpan<Symbol> symbols)

@@ -37,7 +37,7 @@ internal sealed partial class CliJson : JsonSerializerContext
     );
 
     /// <summary>Returns a value as a line without its line feed.</summary>
-    public static string Line<T>(T value) => JsonSerializer.Serialize(value, typeof(T), Readable);
+    public static string Line(object value) => JsonSerializer.Serialize(value, value.GetType(), Readable);
 
     /// <summary>Parses a line that <c>diststored</c> has printed.</summary>
     /// <exception cref="JsonException">The line does not match the type.</exception>

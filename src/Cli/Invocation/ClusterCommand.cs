@@ -5,18 +5,29 @@ using Diststore.Client;
 namespace Diststore.Cli.Invocation;
 
 /// <summary>A command that connects to a cluster.</summary>
-internal abstract class ClusterCommand(
-    string name,
-    string description,
-    SharedOptions shared,
-    Terminal terminal,
-    params string[] examples
-) : CliCommand(name, description, shared, terminal, examples)
+internal abstract class ClusterCommand(string name, string description, SharedOptions shared, params string[] examples)
+    : CliCommand(name, description, shared, examples)
 {
     private static readonly TimeSpan RepeatInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>Returns the addresses of the cluster.</summary>
-    protected string[] AddressesOf(ParseResult parsed) => Shared.AddressesOf(parsed, Terminal);
+    /// <summary>Prints the result of a write and returns the exit code.</summary>
+    protected async Task<int> PrintWriteAsync(ParseResult parsed, string key, WriteResult result)
+    {
+        if (!result.IsApplied)
+        {
+            Terminal.Report(
+                result.Status == WriteStatus.NotFound
+                    ? $"the key {EscapedText.Of(key)} does not exist"
+                    : $"the condition on {EscapedText.Of(key)} does not hold; nothing was changed"
+            );
+            return ExitCode.Negative;
+        }
+
+        string status = result.Status.ToString().ToLowerInvariant();
+        string? version = result.Version?.ToString();
+        string table = version is null ? status : $"{status}, version {version}";
+        return await PrintAsync(parsed, new WriteOutput(status, key, version), version ?? status, table);
+    }
 
     /// <summary>
     /// Returns the command's own default for <c>--timeout</c>, or null to use the default of
@@ -64,5 +75,5 @@ internal abstract class ClusterCommand(
         Justification = "The client lives until the process ends."
     )]
     protected sealed override Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken) =>
-        RunAsync(Shared.CreateClient(parsed, Terminal, DefaultTimeoutSeconds(parsed)), parsed, cancellationToken);
+        RunAsync(Shared.CreateClient(parsed, DefaultTimeoutSeconds(parsed)), parsed, cancellationToken);
 }

@@ -17,12 +17,10 @@ internal static class EntryJson
     private static readonly JsonWriterOptions Options = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     /// <summary>Returns an entry as a line without its line feed.</summary>
-    public static string Line(DiststoreEntry entry) =>
-        Line(json => Write(json, entry.Info, entry.Value.Span, hasValue: true, withVersion: true));
+    public static string Line(DiststoreEntry entry) => Line(json => Write(json, entry.Info, entry));
 
     /// <summary>Returns the metadata of an entry as a line without its line feed.</summary>
-    public static string Line(EntryInfo info) =>
-        Line(json => Write(json, info, value: [], hasValue: false, withVersion: true));
+    public static string Line(EntryInfo info) => Line(json => Write(json, info, entry: null));
 
     /// <summary>Returns one line with a JSON object, whose members <paramref name="writeMembers"/> writes.</summary>
     public static string Line(Action<Utf8JsonWriter> writeMembers)
@@ -42,16 +40,10 @@ internal static class EntryJson
     public static Utf8JsonWriter Writer(IBufferWriter<byte> to) => new(to, Options);
 
     /// <summary>
-    /// Writes the members of an entry. If <paramref name="hasValue"/> is false, writes the value's size instead of the
+    /// Writes the members of an entry. If <paramref name="entry"/> is null, writes the value's size instead of the
     /// value.
     /// </summary>
-    public static void Write(
-        Utf8JsonWriter json,
-        EntryInfo info,
-        ReadOnlySpan<byte> value,
-        bool hasValue,
-        bool withVersion
-    )
+    public static void Write(Utf8JsonWriter json, EntryInfo info, DiststoreEntry? entry, bool withVersion = true)
     {
         json.WriteString("key", info.Key);
         if (withVersion && info.Version is { } version)
@@ -60,7 +52,7 @@ internal static class EntryJson
         }
 
         json.WriteString("contentType", info.ContentType);
-        if (!hasValue && info.Size is { } size)
+        if (entry is null && info.Size is { } size)
         {
             json.WriteNumber("size", size);
         }
@@ -70,13 +62,13 @@ internal static class EntryJson
             json.WriteString("expiresAt", Timestamp(expiresAt));
         }
 
-        if (hasValue && Utf8.IsValid(value))
+        if (entry is not null && Utf8.IsValid(entry.Value.Span))
         {
-            json.WriteString("text", value);
+            json.WriteString("text", entry.Value.Span);
         }
-        else if (hasValue)
+        else if (entry is not null)
         {
-            json.WriteBase64String("value", value);
+            json.WriteBase64String("value", entry.Value.Span);
         }
     }
 

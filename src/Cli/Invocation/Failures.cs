@@ -1,5 +1,4 @@
 using System.Security.Authentication;
-using Diststore.Cli.Transfer;
 using Diststore.Client;
 
 namespace Diststore.Cli.Invocation;
@@ -38,7 +37,6 @@ internal static class Failures
             DiststoreException refused => new(ExitCode.Refused, refused.Detail ?? MessageOf(refused)),
             // For example an invalid key or media type.
             ArgumentException or FormatException => new(ExitCode.Usage, MessageOf(exception)),
-            RefusedLineException => new(ExitCode.Refused, exception.Message),
             IOException or UnauthorizedAccessException => new(ExitCode.File, exception.Message),
             _ => null,
         };

@@ -20,7 +20,7 @@ internal enum OutputKind
 /// The options of every command. All are declared as strings and parsed here, because System.CommandLine options of
 /// other types slow down the start of the program.
 /// </summary>
-internal sealed class SharedOptions
+internal sealed class SharedOptions(Terminal terminal)
 {
     private const string DefaultUrl = "http://127.0.0.1:8181";
     private const double DefaultTimeoutSeconds = 30;
@@ -39,21 +39,18 @@ internal sealed class SharedOptions
             "Address of a node or gateway. Repeat it or use commas for several. "
             + $"Default: DISTSTORE_URL or {DefaultUrl}.",
         HelpName = "URL",
-        Recursive = true,
     };
 
     private readonly Option<string?> _tokenFile = new("--token-file")
     {
         Description = "File with the bearer token in its first line. Default: DISTSTORE_TOKEN_FILE.",
         HelpName = "FILE",
-        Recursive = true,
     };
 
     private readonly Option<string?> _caFile = new("--ca-file")
     {
         Description = "PEM file with the CAs of https addresses. Default: DISTSTORE_CA_FILE, or the CAs of the system.",
         HelpName = "FILE",
-        Recursive = true,
     };
 
     private readonly Option<string?> _certificateFile = new("--cert-file")
@@ -62,14 +59,12 @@ internal sealed class SharedOptions
             "PEM file with a client certificate and its key, for servers that require one. "
             + "Default: DISTSTORE_CERT_FILE.",
         HelpName = "FILE",
-        Recursive = true,
     };
 
     private readonly Option<string?> _output = new("--output", "-o")
     {
         Description = "Output format. Default: table in a terminal, otherwise plain.",
         HelpName = "table|json|plain",
-        Recursive = true,
     };
 
     private readonly Option<string?> _timeout = new("--timeout")
@@ -78,31 +73,24 @@ internal sealed class SharedOptions
             "Time limit for a call including retries, up to 5m: seconds, or a number with s or m. "
             + $"Default: {DefaultTimeoutSeconds}s.",
         HelpName = "TIME",
-        Recursive = true,
     };
+
+    /// <summary>The input and output. It also decides the defaults of the options.</summary>
+    public Terminal Terminal => terminal;
 
     public void AddTo(Command root)
     {
         _output.AcceptOnlyFromAmong("table", "json", "plain");
-        root.Options.Add(_urls);
-        root.Options.Add(_tokenFile);
-        root.Options.Add(_caFile);
-        root.Options.Add(_certificateFile);
-        root.Options.Add(_output);
-        root.Options.Add(_timeout);
+        Option[] options = [_urls, _tokenFile, _caFile, _certificateFile, _output, _timeout];
+        foreach (Option option in options)
+        {
+            option.Recursive = true;
+            root.Options.Add(option);
+        }
     }
 
-    /// <summary>
-    /// Prints the report of an operation that the server program <c>diststored</c> has run. In JSON output, the report
-    /// is the member <c>done</c>.
-    /// </summary>
-    public Task PrintReportAsync(ParseResult parsed, Terminal terminal, string report) =>
-        terminal.Text.WriteLineAsync(
-            OutputOf(parsed, terminal) == OutputKind.Json ? CliJson.Line(new DoneOutput(report)) : report
-        );
-
     /// <summary>Returns the output format.</summary>
-    public OutputKind OutputOf(ParseResult parsed, Terminal terminal) =>
+    public OutputKind OutputOf(ParseResult parsed) =>
         parsed.GetValue(_output) switch
         {
             "table" => OutputKind.Table,
@@ -112,7 +100,7 @@ internal sealed class SharedOptions
         };
 
     /// <summary>Returns the addresses from the command line or the environment.</summary>
-    public string[] AddressesOf(ParseResult parsed, Terminal terminal)
+    public string[] AddressesOf(ParseResult parsed)
     {
         string[] urls = parsed.GetValue(_urls) is { Length: > 0 } named
             ? named
@@ -122,7 +110,6 @@ internal sealed class SharedOptions
 
     /// <summary>Creates the client.</summary>
     /// <param name="parsed">The command line.</param>
-    /// <param name="terminal">Provides the environment.</param>
     /// <param name="defaultTimeoutSeconds">
     /// The command's own default for <c>--timeout</c>, or null for <see cref="DefaultTimeoutSeconds"/>. A value also
     /// turns off the <see cref="RetryNotice"/>, because the commands with their own default, such as <c>check</c>,
@@ -131,9 +118,9 @@ internal sealed class SharedOptions
     /// <exception cref="UsageException">
     /// An address, the file with the bearer token or a certificate is invalid.
     /// </exception>
-    public DiststoreClient CreateClient(ParseResult parsed, Terminal terminal, double? defaultTimeoutSeconds = null)
+    public DiststoreClient CreateClient(ParseResult parsed, double? defaultTimeoutSeconds = null)
     {
-        string[] addresses = AddressesOf(parsed, terminal);
+        string[] addresses = AddressesOf(parsed);
         var options = new DiststoreClientOptions
         {
             Token = ReadBearerToken(parsed.GetValue(_tokenFile) ?? terminal.GetVariable("DISTSTORE_TOKEN_FILE")),

@@ -1,5 +1,3 @@
-using System.Collections;
-using System.Collections.ObjectModel;
 using Microsoft.Win32.SafeHandles;
 
 namespace Diststore.Cli.Invocation;
@@ -36,8 +34,8 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     /// <summary>True for the standard streams of the process, false for the streams of a test.</summary>
     public bool IsProcessConsole { get; init; }
 
-    /// <summary>The environment variables.</summary>
-    public IReadOnlyDictionary<string, string> Variables { get; init; } = ReadOnlyDictionary<string, string>.Empty;
+    /// <summary>Returns an environment variable, or null.</summary>
+    public Func<string, string?> Variables { get; init; } = static _ => null;
 
     /// <summary>Creates a terminal from the standard streams.</summary>
     public static Terminal FromConsole()
@@ -54,13 +52,12 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
             IsOutputTerminal = !Console.IsOutputRedirected,
             IsErrorTerminal = !Console.IsErrorRedirected,
             IsProcessConsole = true,
-            Variables = EnvironmentVariables(),
+            Variables = Environment.GetEnvironmentVariable,
         };
     }
 
     /// <summary>Returns an environment variable, or null if it is missing or empty.</summary>
-    public string? GetVariable(string name) =>
-        Variables.TryGetValue(name, out string? value) && value.Length > 0 ? value : null;
+    public string? GetVariable(string name) => Variables(name) is { Length: > 0 } value ? value : null;
 
     /// <summary>Writes a line to standard error.</summary>
     public void Report(string sentence) => Error.WriteLine($"diststore: {sentence.ReplaceLineEndings(" ")}");
@@ -101,17 +98,6 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
 
         Error.Dispose();
         Input.Dispose();
-    }
-
-    private static Dictionary<string, string> EnvironmentVariables()
-    {
-        var variables = new Dictionary<string, string>();
-        foreach (DictionaryEntry variable in Environment.GetEnvironmentVariables())
-        {
-            variables[(string)variable.Key] = (string?)variable.Value ?? "";
-        }
-
-        return variables;
     }
 
     // Console's stream ignores writes to a closed pipe, so "diststore watch | head" would never end. A pipe therefore

@@ -17,21 +17,6 @@ internal static class ClusterText
             var masters => $"{masters.Primary} is the primary and the only master",
         };
 
-    /// <summary>
-    /// Writes the result of a command that has changed the cluster: <paramref name="state"/> if the output is JSON, and
-    /// otherwise <paramref name="sentence"/>. Returns the exit code for success.
-    /// </summary>
-    public static async Task<int> PrintResultAsync(
-        Terminal terminal,
-        OutputKind output,
-        string sentence,
-        ClusterState state
-    )
-    {
-        await terminal.Text.WriteLineAsync(output == OutputKind.Json ? Json(state) : sentence);
-        return ExitCode.Success;
-    }
-
     /// <summary>Returns a summary of the cluster, and a table of its nodes with aligned columns.</summary>
     public static string Table(ClusterState state)
     {
@@ -47,11 +32,11 @@ internal static class ClusterText
     /// <summary>Returns tab-separated lines with the columns that docs/cli.md lists.</summary>
     public static string Plain(ClusterState state) => string.Join('\n', NodeRow.Of(state).Select(PlainLine));
 
-    /// <summary>Returns the state as JSON: the properties that the API sends, and some computed ones.</summary>
-    public static string Json(ClusterState state)
+    /// <summary>Returns the state for JSON: the properties that the API sends, and some computed ones.</summary>
+    public static ClusterOutput Output(ClusterState state)
     {
         IEnumerable<NodeRow> liveRows = NodeRow.Of(state).Where(static row => row.Node is not null);
-        var output = new ClusterOutput(
+        return new ClusterOutput(
             state.Masters,
             liveRows.Select(static row => OutputOf(row, row.Node!)),
             state.WritesRefused,
@@ -61,7 +46,6 @@ internal static class ClusterText
             state.NoFailoverBecause,
             state.Warnings
         );
-        return CliJson.Line(output);
     }
 
     private static string PlainLine(NodeRow row)

@@ -1,4 +1,3 @@
-using System.Globalization;
 using Diststore.Cli.Invocation;
 using Diststore.Client;
 
@@ -114,18 +113,7 @@ internal sealed record NodeRow(string Name, string Role)
         };
 
     // A log position is EPOCH-SEQUENCE. Sequences continue across epochs.
-    private static long? Sequence(string? position)
-    {
-        if (position is null)
-        {
-            return null;
-        }
-
-        ReadOnlySpan<char> digits = position.AsSpan(position.LastIndexOf('-') + 1);
-        return long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long sequence)
-            ? sequence
-            : null;
-    }
+    private static long? Sequence(string? position) => EntryVersion.ParseOrNull(position)?.Position?.Sequence;
 }
 
 /// <summary>Formats a missing master.</summary>

@@ -13,7 +13,6 @@ internal sealed class AtomicFile : IAsyncDisposable
     public const string PartialEnding = ".partial";
 
     private readonly string _path;
-    private bool _isComplete;
 
     /// <summary>Creates the incomplete file.</summary>
     /// <param name="path">The final name. Links are followed.</param>
@@ -46,16 +45,12 @@ internal sealed class AtomicFile : IAsyncDisposable
     {
         Content.Flush(flushToDisk: true);
         File.Move(Content.Name, _path, overwrite);
-        _isComplete = true;
     }
 
     /// <summary>Closes the file, and deletes it if it is incomplete.</summary>
     public async ValueTask DisposeAsync()
     {
         await Content.DisposeAsync();
-        if (!_isComplete)
-        {
-            File.Delete(Content.Name);
-        }
+        File.Delete(Content.Name); // does nothing if Complete has renamed the file
     }
 }

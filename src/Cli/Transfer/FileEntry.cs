@@ -27,7 +27,7 @@ internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, 
     {
         json.Reset(to);
         json.WriteStartObject();
-        EntryJson.Write(json, entry.Info, entry.Value.Span, hasValue: true, withVersion: false);
+        EntryJson.Write(json, entry.Info, entry, withVersion: false);
         json.WriteEndObject();
         json.Flush();
         to.Write("\n"u8);

@@ -1,4 +1,6 @@
+using System.Text;
 using Diststore.Cli.Invocation;
+using Diststore.Client;
 
 namespace Diststore.Cli.Transfer;
 
@@ -7,12 +9,7 @@ internal sealed class FileLines(Stream stream)
 {
     private const int InitialBufferBytes = 256 * 1024;
 
-    // Some Windows editors put these bytes at the start of a UTF-8 file.
-    private static ReadOnlySpan<byte> ByteOrderMark => [0xEF, 0xBB, 0xBF];
-
-    private byte[] _buffer = new byte[InitialBufferBytes];
-    private int _start; // the index in _buffer of the first byte that was not returned yet
-    private int _end; // the index in _buffer behind the last byte that was read from the stream
+    private readonly LineReader _lines = new(stream, FileEntry.MaxLineBytes, InitialBufferBytes, isFile: true);
 
     /// <summary>The number of the line that was returned last. The first line has number 1.</summary>
     public long LineNumber { get; private set; }
@@ -23,73 +20,22 @@ internal sealed class FileLines(Stream stream)
     /// <exception cref="UsageException">The line is too long.</exception>
     public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(CancellationToken cancellationToken)
     {
-        int searchFrom = _start;
-        while (true)
+        try
         {
-            int lineFeed = Array.IndexOf(_buffer, (byte)'\n', searchFrom, _end - searchFrom);
-            if (lineFeed >= 0)
+            if (await _lines.ReadAsync(cancellationToken) is not { } line)
             {
-                return Take(lineFeed - _start, terminatorBytes: 1);
+                return null;
             }
 
-            if (_end - _start > FileEntry.MaxLineBytes)
-            {
-                throw new UsageException($"line {LineNumber + 1} is longer than {FileEntry.MaxLineBytes} bytes");
-            }
+            LineNumber++;
 
-            EnsureSpace();
-            searchFrom = _end;
-            int read = await stream.ReadAsync(_buffer.AsMemory(_end), cancellationToken);
-            if (read == 0)
-            {
-                if (_start == _end)
-                {
-                    return null;
-                }
-
-                return Take(_end - _start, terminatorBytes: 0);
-            }
-
-            _end += read;
+            // Some Windows editors put a byte order mark at the start of a UTF-8 file.
+            bool hasMark = LineNumber == 1 && line.Span.StartsWith(Encoding.UTF8.Preamble);
+            return hasMark ? line[Encoding.UTF8.Preamble.Length..] : line;
         }
-    }
-
-    private ReadOnlyMemory<byte> Take(int length, int terminatorBytes)
-    {
-        ReadOnlyMemory<byte> line = _buffer.AsMemory(_start, length);
-        if (LineNumber == 0 && line.Span.StartsWith(ByteOrderMark))
+        catch (LineTooLongException)
         {
-            line = line[ByteOrderMark.Length..];
+            throw new UsageException($"line {LineNumber + 1} is longer than {FileEntry.MaxLineBytes} bytes");
         }
-
-        _start += length + terminatorBytes;
-        LineNumber++;
-        return line;
-    }
-
-    // Makes room behind _end: moves the bytes that were not returned yet to the start, and grows or shrinks the buffer.
-    private void EnsureSpace()
-    {
-        if (_start == 0 && _end < _buffer.Length)
-        {
-            return;
-        }
-
-        int buffered = _end - _start;
-        byte[] target = _buffer;
-        if (buffered == _buffer.Length)
-        {
-            target = new byte[2 * _buffer.Length];
-        }
-        else if (buffered < InitialBufferBytes && _buffer.Length > InitialBufferBytes)
-        {
-            // Releases the large buffer of a long line.
-            target = new byte[InitialBufferBytes];
-        }
-
-        _buffer.AsSpan(_start, buffered).CopyTo(target);
-        _buffer = target;
-        _start = 0;
-        _end = buffered;
     }
 }

@@ -34,7 +34,7 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
 
     /// <summary>Imports all lines up to the first invalid one.</summary>
     /// <exception cref="UsageException">A line is invalid. Only the lines before it are stored.</exception>
-    /// <exception cref="RefusedLineException">The server rejected a line.</exception>
+    /// <exception cref="CommandFailedException">The server rejected a line.</exception>
     /// <exception cref="DiststoreException">The import was interrupted.</exception>
     public async Task RunAsync(ProgressLine progress, CancellationToken cancellationToken)
     {

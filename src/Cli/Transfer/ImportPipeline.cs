@@ -12,10 +12,6 @@ internal sealed record ImportLine(long Number, FileEntry Entry)
     public long Bytes => Entry.Value.Length + Entry.Key.Length + OverheadBytes;
 }
 
-/// <summary>A server rejected a line. A retry would fail too.</summary>
-internal sealed class RefusedLineException(long line, DiststoreException cause)
-    : Exception($"the server rejected line {line}: {cause.Detail ?? Failures.MessageOf(cause)}", cause);
-
 /// <summary>
 /// Stores entries in concurrent transactions. The pipeline collects lines in a <em>batch</em>, and sends each batch as
 /// one transaction. An entry is <em>pending</em> from when it is added until its batch is known to be stored. Not
@@ -57,7 +53,7 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
     /// <summary>Adds an entry. Waits while too many are pending.</summary>
     /// <param name="line">The entry.</param>
     /// <param name="cancellationToken">Cancels the wait.</param>
-    /// <exception cref="RefusedLineException">The server rejected this or an earlier line.</exception>
+    /// <exception cref="CommandFailedException">The server rejected this or an earlier line.</exception>
     /// <exception cref="DiststoreException">An earlier entry could not be stored.</exception>
     public async Task AddAsync(ImportLine line, CancellationToken cancellationToken)
     {
@@ -159,7 +155,8 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
         {
             if (lines.Count == 1)
             {
-                throw new RefusedLineException(lines[0].Number, e);
+                string message = $"the server rejected line {lines[0].Number}: {e.Detail ?? Failures.MessageOf(e)}";
+                throw new CommandFailedException(ExitCode.Refused, message, e);
             }
 
             if (e.Problem == DiststoreProblem.TooLarge)

@@ -7,93 +7,64 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Client;
 
 /// <summary>
-/// The result that a call's parser has read from a response, or <see cref="None"/> if the response is a failure.
+/// The result that a call's parser has read from a response. The parser returns null if the response is a failure.
 /// </summary>
 // This is a class, because a struct would make the runtime compile the generic async methods for each result type.
-internal sealed class ParsedResponse<T>
+// Null can be a valid value, such as "the key does not exist". So there is no implicit conversion from T on purpose.
+internal sealed class ParsedResponse<T>(T value)
 {
-    // Null can be a valid result, such as "the key does not exist". There is no implicit conversion from T on purpose.
-    // With one, a parser that returned null to mean "no result" would report a valid result instead.
-    public ParsedResponse(T value)
-    {
-        IsResult = true;
-        Value = value;
-    }
-
-    private ParsedResponse() => Value = default!;
-
-    public static ParsedResponse<T> None { get; } = new();
-
-    public bool IsResult { get; }
-
-    public T Value { get; }
+    public T Value => value;
 }
 
 /// <summary>The outcome of one attempt: a result or a failure.</summary>
 /// <param name="Result">The result, if the attempt succeeded.</param>
 /// <param name="Failure">The failure, or null if the attempt succeeded.</param>
 /// <param name="Status">The HTTP status, or null if the attempt ended with an exception.</param>
-internal sealed record Attempt<T>(ParsedResponse<T> Result, Failure? Failure, int? Status);
+internal sealed record Attempt<T>(ParsedResponse<T>? Result, Failure? Failure, int? Status);
 
 /// <summary>
 /// Sends a call to one address after the other until the call succeeds, cannot be retried or times out.
 /// </summary>
-internal sealed partial class CallRunner : IDisposable
+internal sealed partial class CallRunner(
+    DiststoreClientOptions options,
+    HttpMessageHandler handler,
+    ClientInstruments instruments,
+    ILogger logger
+) : IDisposable
 {
     // Request bodies above this size are sent with Expect: 100-continue (RFC 9110, section 10.1.1). Otherwise a server
     // that rejects the request closes the connection during the upload, and the server's response is lost.
     public const int LargeBodyBytes = 1 << 20;
 
-    private readonly HttpMessageInvoker _http;
-    private readonly DiststoreClientOptions _options;
-    private readonly EndpointSelector _endpoints;
-    private readonly Backoff _backoff;
-    private readonly ClientInstruments _instruments;
-    private readonly ILogger _logger;
-    private readonly RecentPosition _recentPosition;
+    private readonly HttpMessageInvoker _http = new(handler);
+    private readonly RecentPosition _recentPosition = new(options.TimeProvider);
     private volatile bool _isDisposed;
 
-    public CallRunner(
-        DiststoreClientOptions options,
-        HttpMessageHandler handler,
-        ClientInstruments instruments,
-        ILogger logger
-    )
-    {
-        _options = options;
-        _http = new HttpMessageInvoker(handler);
-        _endpoints = new EndpointSelector(options);
-        _backoff = new Backoff(options.FirstRetryDelay, options.MaxRetryDelay, options.RandomSource);
-        _instruments = instruments;
-        _logger = logger;
-        _recentPosition = new RecentPosition(options.TimeProvider);
-    }
+    public TimeProvider Time => options.TimeProvider;
 
-    public TimeProvider Time => _options.TimeProvider;
+    public Backoff Backoff { get; } = new(options.FirstRetryDelay, options.MaxRetryDelay, options.RandomSource);
 
-    public Backoff Backoff => _backoff;
-
-    public EndpointSelector Endpoints => _endpoints;
+    public EndpointSelector Endpoints { get; } = new(options);
 
     /// <summary>Starts to measure a call.</summary>
-    public ClientInstruments.Operation StartMeasuring(Call call) => _instruments.Start(call.Operation);
+    public ClientInstruments.Operation StartMeasuring(Call call) => instruments.Start(call.Operation);
 
     /// <summary>Runs a call, with retries.</summary>
     /// <param name="call">The request.</param>
-    /// <param name="parse">Parses a response. Returns no result if the response is a failure.</param>
+    /// <param name="parse">Parses a response. Returns null if the response is a failure.</param>
     /// <param name="cancellationToken">Cancels the call.</param>
     /// <exception cref="DiststoreException">The call failed.</exception>
     public async Task<T> RunAsync<T>(
         Call call,
-        Func<ServerResponse, Problem?, CancellationToken, ValueTask<ParsedResponse<T>>> parse,
+        Func<ServerResponse, Problem?, CancellationToken, ValueTask<ParsedResponse<T>?>> parse,
         CancellationToken cancellationToken
     )
     {
-        TimeSpan timeout = call.Timeout ?? _options.Timeout;
+        TimeSpan timeout = call.Timeout ?? options.Timeout;
         DiststoreClientOptions.CheckTimeout(timeout);
         call = WithIdempotencyPosition(call);
-        ClientInstruments.Operation operation = _instruments.Start(call.Operation);
-        var state = new RetryState(call, timeout, _endpoints.SelectForNewCall());
+        ClientInstruments.Operation operation = instruments.Start(call.Operation);
+        var state = new RetryState(call, timeout, Endpoints.SelectForNewCall());
         try
         {
             var clock = new CallClock(Time, includesSleep: call.HasShortLivedIdempotencyKey);
@@ -118,18 +89,18 @@ internal sealed partial class CallRunner : IDisposable
                     .ConfigureAwait(false);
                 if (attempt.Failure is not { } failure)
                 {
-                    _endpoints.ReportSuccess(addressIndex);
-                    operation.Ended(_endpoints[addressIndex], attempt.Status, errorType: null);
-                    return attempt.Result.Value;
+                    Endpoints.ReportSuccess(addressIndex);
+                    operation.Ended(Endpoints[addressIndex], attempt.Status, errorType: null);
+                    return attempt.Result!.Value;
                 }
 
-                state.RecordFailure(failure, _endpoints[addressIndex]);
+                state.RecordFailure(failure, Endpoints[addressIndex]);
                 if (MaySucceedAtAnotherAddress(failure.Kind))
                 {
-                    state.NextAddressIndex = _endpoints.ReportFailureAndSelectNext(addressIndex);
+                    state.NextAddressIndex = Endpoints.ReportFailureAndSelectNext(addressIndex);
                 }
 
-                TimeSpan delay = _backoff.GetDelay(state.Attempts, _endpoints.Count, failure.RetryAfter);
+                TimeSpan delay = Backoff.GetDelay(state.Attempts, Endpoints.Count, failure.RetryAfter);
                 if (!CanRetry(call, failure.Kind) || clock.Elapsed + delay >= timeout)
                 {
                     throw Fail(call, state, operation);
@@ -157,7 +128,7 @@ internal sealed partial class CallRunner : IDisposable
         {
             // The caller canceled the call, or an argument is invalid.
             string? errorType = e is OperationCanceledException ? "cancelled" : e.GetType().FullName;
-            operation.Ended(_endpoints[state.NextAddressIndex], status: null, errorType, e.Message);
+            operation.Ended(Endpoints[state.NextAddressIndex], status: null, errorType, e.Message);
             throw;
         }
     }
@@ -166,7 +137,7 @@ internal sealed partial class CallRunner : IDisposable
     /// <exception cref="DiststoreException">The call failed.</exception>
     public Task<T> RunAsync<T>(
         Call call,
-        Func<ServerResponse, Problem?, ParsedResponse<T>> parse,
+        Func<ServerResponse, Problem?, ParsedResponse<T>?> parse,
         CancellationToken cancellationToken
     ) => RunAsync(call, (response, problem, _) => ValueTask.FromResult(parse(response, problem)), cancellationToken);
 
@@ -181,7 +152,7 @@ internal sealed partial class CallRunner : IDisposable
     {
         return RunAsync(call, ParseAsync, cancellationToken);
 
-        async ValueTask<ParsedResponse<T>> ParseAsync(
+        async ValueTask<ParsedResponse<T>?> ParseAsync(
             ServerResponse response,
             Problem? problem,
             CancellationToken attemptCancellation
@@ -189,11 +160,31 @@ internal sealed partial class CallRunner : IDisposable
         {
             if (response.Status != 200)
             {
-                return ParsedResponse<T>.None;
+                return null;
             }
 
             TBody body = await response.ReadJsonAsync(type, attemptCancellation).ConfigureAwait(false);
             return new(convert(body, response));
+        }
+    }
+
+    /// <summary>Runs a call whose result is the body of the response. The caller must dispose the stream.</summary>
+    public Task<Stream> OpenAsync(Call call, CancellationToken cancellationToken)
+    {
+        return RunAsync(call, ParseAsync, cancellationToken);
+
+        static async ValueTask<ParsedResponse<Stream>?> ParseAsync(
+            ServerResponse response,
+            Problem? problem,
+            CancellationToken attemptCancellation
+        )
+        {
+            if (response.Status != 200)
+            {
+                return null;
+            }
+
+            return new(await response.OpenAsync(readTimeout: null, attemptCancellation).ConfigureAwait(false));
         }
     }
 
@@ -206,7 +197,7 @@ internal sealed partial class CallRunner : IDisposable
         CallBearerToken bearerToken,
         int addressIndex,
         TimeSpan timeLimit,
-        Func<ServerResponse, Problem?, CancellationToken, ValueTask<ParsedResponse<T>>> parse,
+        Func<ServerResponse, Problem?, CancellationToken, ValueTask<ParsedResponse<T>?>> parse,
         CancellationToken cancellationToken,
         TimeSpan extraTimeForBody = default
     )
@@ -233,34 +224,27 @@ internal sealed partial class CallRunner : IDisposable
                 isSent = true;
                 body = request.Content as SendTrackingContent;
                 HttpResponseMessage message = await _http.SendAsync(request, linked.Token).ConfigureAwait(false);
-                var response = new ServerResponse(message, _options.MaxResponseBytes);
-                try
+                using var response = new ServerResponse(message, options);
+                Problem? problem = await response.ReadProblemAsync(linked.Token).ConfigureAwait(false);
+
+                // The primary refuses a write with a missing or outdated Idempotency-Position, and responds with a
+                // new position. This attempt then sends the write once more, with the new position.
+                bool canResendWithNewPosition = call.Position?.TryRenew(response, problem) == true;
+                if (canResendWithNewPosition && !wasResent)
                 {
-                    Problem? problem = await ReadProblemIfFailedAsync(response, linked.Token).ConfigureAwait(false);
-
-                    // The primary refuses a write with a missing or outdated Idempotency-Position, and responds with a
-                    // new position. This attempt then sends the write once more, with the new position.
-                    bool canResendWithNewPosition = call.Position?.TryRenew(response, problem) == true;
-                    if (canResendWithNewPosition && !wasResent)
-                    {
-                        wasResent = true;
-                        continue;
-                    }
-
-                    TimeSpan remaining = timeLimit + extraTimeForBody - Time.GetElapsedTime(began);
-                    if (extraTimeForBody > TimeSpan.Zero && remaining > TimeSpan.Zero)
-                    {
-                        deadline.CancelAfter(remaining);
-                    }
-
-                    ParsedResponse<T> result = await parse(response, problem, linked.Token).ConfigureAwait(false);
-                    Failure? failure = result.IsResult ? null : Failure.Of(response, problem);
-                    return new Attempt<T>(result, failure, response.Status);
+                    wasResent = true;
+                    continue;
                 }
-                finally
+
+                TimeSpan remaining = timeLimit + extraTimeForBody - Time.GetElapsedTime(began);
+                if (extraTimeForBody > TimeSpan.Zero && remaining > TimeSpan.Zero)
                 {
-                    response.DisposeUnlessBodyIsOpened();
+                    deadline.CancelAfter(remaining);
                 }
+
+                ParsedResponse<T>? result = await parse(response, problem, linked.Token).ConfigureAwait(false);
+                Failure? failure = result is null ? Failure.Of(response, problem) : null;
+                return new Attempt<T>(result, failure, response.Status);
             }
         }
         catch (Exception e) when (e is not (DiststoreException or ArgumentException))
@@ -274,7 +258,7 @@ internal sealed partial class CallRunner : IDisposable
             // The server cannot have applied the request before the client has begun to send the body.
             bool mayHaveArrived = isSent && (body is null || body.HasBegun);
             Failure failure = Failure.Of(e, mayHaveArrived, isTimeout: deadline.IsCancellationRequested);
-            return new Attempt<T>(ParsedResponse<T>.None, failure, Status: null);
+            return new Attempt<T>(Result: null, failure, Status: null);
         }
     }
 
@@ -288,19 +272,6 @@ internal sealed partial class CallRunner : IDisposable
     private static bool MaySucceedAtAnotherAddress(FailureKind kind) =>
         kind is FailureKind.NotSent or FailureKind.NothingDone or FailureKind.Unknown;
 
-    private static async ValueTask<Problem?> ReadProblemIfFailedAsync(
-        ServerResponse response,
-        CancellationToken cancellationToken
-    )
-    {
-        if (response.Status < 400)
-        {
-            return null;
-        }
-
-        return await response.ReadProblemAsync(cancellationToken).ConfigureAwait(false);
-    }
-
     private void ReportRetry(
         Call call,
         int attempts,
@@ -312,8 +283,8 @@ internal sealed partial class CallRunner : IDisposable
     {
         long elapsedMs = (long)elapsed.TotalMilliseconds;
         long delayMs = (long)delay.TotalMilliseconds;
-        LogRetry(call.Operation, delayMs, attempts, _endpoints[addressIndex], elapsedMs, failure.Text);
-        _options.OnRetry?.Invoke(new RetryInfo { Elapsed = elapsed, Reason = failure.Text });
+        LogRetry(call.Operation, delayMs, attempts, Endpoints[addressIndex], elapsedMs, failure.Text);
+        options.OnRetry?.Invoke(new RetryInfo { Elapsed = elapsed, Reason = failure.Text });
     }
 
     // WaitAsync gets the cancellation token, so that a canceled call ends on the canceling thread. If Task.Delay got
@@ -344,12 +315,12 @@ internal sealed partial class CallRunner : IDisposable
         }
 
         // The first attempt gets at most half of the call's time, so that there is time for a second address.
-        if (_endpoints.Count > 1 && timeout / 2 < _options.AttemptTimeout)
+        if (Endpoints.Count > 1 && timeout / 2 < options.AttemptTimeout)
         {
             return timeout / 2;
         }
 
-        return _options.AttemptTimeout;
+        return options.AttemptTimeout;
     }
 
     private static bool CanRetry(Call call, FailureKind kind) =>
@@ -425,7 +396,7 @@ internal sealed partial class CallRunner : IDisposable
             content = new ByteArrayContent([]);
         }
 
-        var request = new HttpRequestMessage(call.Method, _endpoints.Resolve(addressIndex, call.Target))
+        var request = new HttpRequestMessage(call.Method, Endpoints.Resolve(addressIndex, call.Target))
         {
             Version = HttpVersion.Version11,
             VersionPolicy = HttpVersionPolicy.RequestVersionOrHigher,
@@ -453,14 +424,14 @@ internal sealed partial class CallRunner : IDisposable
         // key early.
         if (call.HasShortLivedIdempotencyKey)
         {
-            double seconds = Math.Ceiling((call.Timeout ?? _options.Timeout).TotalSeconds);
+            double seconds = Math.Ceiling((call.Timeout ?? options.Timeout).TotalSeconds);
             request.Headers.TryAddWithoutValidation(
                 "Idempotency-Lifetime",
                 seconds.ToString(CultureInfo.InvariantCulture)
             );
         }
 
-        if (await bearerToken.GetAsync(_options, cancellationToken).ConfigureAwait(false) is { } tokenText)
+        if (await bearerToken.GetAsync(options, cancellationToken).ConfigureAwait(false) is { } tokenText)
         {
             request.Headers.TryAddWithoutValidation("Authorization", $"Bearer {tokenText}");
         }

@@ -21,7 +21,7 @@ internal sealed record Problem(string Code, string? Detail, int[] Failed)
 internal sealed class ResponseTooLargeException(string message) : IOException(message);
 
 /// <summary>A response whose body is not read yet.</summary>
-internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes) : IDisposable
+internal sealed class ServerResponse(HttpResponseMessage response, DiststoreClientOptions options) : IDisposable
 {
     private const int MaxProblemBytes = 64 * 1024;
     private const int InitialBufferBytes = 4 * 1024;
@@ -68,11 +68,11 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
     /// <exception cref="ResponseTooLargeException">The body is larger than the client accepts.</exception>
     public async ValueTask<byte[]> ReadAsync(CancellationToken cancellationToken)
     {
-        byte[]? body = await ReadUpToAsync(maxBytes, cancellationToken).ConfigureAwait(false);
+        byte[]? body = await ReadUpToAsync(options.MaxResponseBytes, cancellationToken).ConfigureAwait(false);
         if (body is null)
         {
             throw new ResponseTooLargeException(
-                $"The response exceeds {nameof(DiststoreClientOptions.MaxResponseBytes)} ({maxBytes} bytes). "
+                $"The response exceeds {nameof(options.MaxResponseBytes)} ({options.MaxResponseBytes} bytes). "
                     + "Read a large value as a stream."
             );
         }
@@ -92,6 +92,11 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
     /// </summary>
     public async ValueTask<Problem?> ReadProblemAsync(CancellationToken cancellationToken)
     {
+        if (Status < 400)
+        {
+            return null;
+        }
+
         string? code = Header("Diststore-Problem");
         bool isJson = ContentType?.StartsWith(MediaTypes.Problem, StringComparison.OrdinalIgnoreCase) is true;
         if (code is null && !isJson)
@@ -108,27 +113,24 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
         return body.Length > 0 ? ParseProblem(body) : null;
     }
 
-    /// <summary>Returns the body as a stream. The caller must then dispose this response.</summary>
-    public async ValueTask<Stream> OpenAsync(CancellationToken cancellationToken)
+    /// <summary>Returns the body as a stream. The caller must dispose it, which releases the connection.</summary>
+    /// <param name="readTimeout">The time limit of each read, or null for the client's timeout.</param>
+    /// <param name="cancellationToken">Cancels the call.</param>
+    public async ValueTask<Stream> OpenAsync(TimeSpan? readTimeout, CancellationToken cancellationToken)
     {
         Stream stream = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
         _isBodyOpened = true;
-        return stream;
+        return new TimedStream(stream, readTimeout ?? options.Timeout, options.TimeProvider);
     }
 
-    /// <summary>
-    /// Disposes the response, unless <see cref="OpenAsync"/> was called. The caller of that method disposes the
-    /// response itself.
-    /// </summary>
-    public void DisposeUnlessBodyIsOpened()
+    /// <summary>Releases the connection, unless the stream of <see cref="OpenAsync"/> owns it.</summary>
+    public void Dispose()
     {
         if (!_isBodyOpened)
         {
-            Dispose();
+            response.Dispose();
         }
     }
-
-    public void Dispose() => response.Dispose();
 
     private static Problem? ParseProblem(byte[] body)
     {

@@ -10,13 +10,8 @@ public sealed class ClusterOperations
     private const string Path = "/v1/cluster";
 
     private readonly CallRunner _runner;
-    private readonly TimeSpan _readTimeout;
 
-    internal ClusterOperations(CallRunner runner, TimeSpan readTimeout)
-    {
-        _runner = runner;
-        _readTimeout = readTimeout;
-    }
+    internal ClusterOperations(CallRunner runner) => _runner = runner;
 
     /// <summary>Returns the masters and all live nodes.</summary>
     /// <exception cref="DiststoreException">No node responded.</exception>
@@ -30,12 +25,12 @@ public sealed class ClusterOperations
         var call = new Call("ready", HttpMethod.Get, "/health/ready", RetryCondition.Always);
         return _runner.RunAsync(call, Parse, cancellationToken);
 
-        static ParsedResponse<bool> Parse(ServerResponse response, Problem? problem) =>
+        static ParsedResponse<bool>? Parse(ServerResponse response, Problem? problem) =>
             response.Status switch
             {
                 200 => new(true),
                 _ when problem?.Code == DiststoreProblem.NotKnown => new(false),
-                _ => ParsedResponse<bool>.None,
+                _ => null,
             };
     }
 
@@ -102,22 +97,7 @@ public sealed class ClusterOperations
     {
         // A backup changes nothing, so the request can always be retried.
         var call = new Call("backup", HttpMethod.Post, $"{Path}/backup", RetryCondition.Always);
-        return _runner.RunAsync(call, ParseAsync, cancellationToken);
-
-        async ValueTask<ParsedResponse<Stream>> ParseAsync(
-            ServerResponse response,
-            Problem? problem,
-            CancellationToken attemptCancellation
-        )
-        {
-            if (response.Status != 200)
-            {
-                return ParsedResponse<Stream>.None;
-            }
-
-            Stream body = await response.OpenAsync(attemptCancellation).ConfigureAwait(false);
-            return new(new TimedStream(body, _readTimeout, _runner.Time));
-        }
+        return _runner.OpenAsync(call, cancellationToken);
     }
 
     /// <summary>Returns the latest events, the newest first. Only the command-line program uses this method.</summary>

@@ -13,14 +13,12 @@ public sealed class NodeOperations
 
     private readonly CallRunner _runner;
     private readonly EntryReads _reads;
-    private readonly TimeSpan _readTimeout;
     private readonly string _nodeQuery;
 
-    internal NodeOperations(CallRunner runner, EntryReads reads, TimeSpan readTimeout, string? node)
+    internal NodeOperations(CallRunner runner, EntryReads reads, string? node)
     {
         _runner = runner;
         _reads = reads;
-        _readTimeout = readTimeout;
         _nodeQuery = node is null ? "" : $"?node={Keys.Escape(node)}";
     }
 
@@ -53,8 +51,8 @@ public sealed class NodeOperations
         };
         return _runner.RunAsync(call, Parse, cancellationToken);
 
-        static ParsedResponse<bool> Parse(ServerResponse response, Problem? problem) =>
-            response.Status == 200 && response.IsFromNode ? new(true) : ParsedResponse<bool>.None;
+        static ParsedResponse<bool>? Parse(ServerResponse response, Problem? problem) =>
+            response.Status == 200 && response.IsFromNode ? new(true) : null;
     }
 
     /// <summary>Stores text as a local-only entry.</summary>
@@ -79,12 +77,12 @@ public sealed class NodeOperations
         var call = new Call("delete_local", HttpMethod.Delete, target, RetryCondition.IfNotSent);
         return _runner.RunAsync(call, Parse, cancellationToken);
 
-        static ParsedResponse<bool> Parse(ServerResponse response, Problem? problem) =>
+        static ParsedResponse<bool>? Parse(ServerResponse response, Problem? problem) =>
             response.Status switch
             {
                 204 when response.IsFromNode => new(true),
                 _ when problem?.Code == DiststoreProblem.NoSuchKey => new(false),
-                _ => ParsedResponse<bool>.None,
+                _ => null,
             };
     }
 
@@ -95,29 +93,13 @@ public sealed class NodeOperations
     )
     {
         var call = new Call("list_local", HttpMethod.Get, $"/list{_nodeQuery}", RetryCondition.Always);
-        OpenedListing listing = await _runner.RunAsync(call, OpenListingAsync, cancellationToken).ConfigureAwait(false);
-        using ServerResponse response = listing.Response;
-        await using var _ = listing.Body.ConfigureAwait(false);
-        var lines = new LineReader(listing.Body, MaxLineBytes);
+        Stream body = await _runner.OpenAsync(call, cancellationToken).ConfigureAwait(false);
+        await using var _ = body.ConfigureAwait(false);
+        var lines = new LineReader(body, MaxLineBytes);
         while (await ReadKeyAsync(lines, cancellationToken).ConfigureAwait(false) is { } key)
         {
             yield return key;
         }
-    }
-
-    private async ValueTask<ParsedResponse<OpenedListing>> OpenListingAsync(
-        ServerResponse response,
-        Problem? problem,
-        CancellationToken cancellationToken
-    )
-    {
-        if (response.Status != 200)
-        {
-            return ParsedResponse<OpenedListing>.None;
-        }
-
-        Stream body = await response.OpenAsync(cancellationToken).ConfigureAwait(false);
-        return new(new OpenedListing(response, new TimedStream(body, _readTimeout, _runner.Time)));
     }
 
     private static async ValueTask<string?> ReadKeyAsync(LineReader lines, CancellationToken cancellationToken)
@@ -137,6 +119,4 @@ public sealed class NodeOperations
             throw new DiststoreUnavailableException($"The list of keys is incomplete: {e.Message}", e);
         }
     }
-
-    private sealed record OpenedListing(ServerResponse Response, Stream Body);
 }

@@ -5,7 +5,7 @@ using System.Text.Json;
 namespace Diststore.Client;
 
 /// <summary>Reads entries. Any node can serve these reads.</summary>
-internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan readTimeout)
+internal sealed class EntryReads(CallRunner runner, Session? session)
 {
     public const string KeyPath = "/v1/kv/";
     public const int MaxKeysPerRequest = 1_000;
@@ -26,7 +26,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         Call call = CreateCall(operation, HttpMethod.Get, path + Keys.ToSegment(key) + query, options);
         return runner.RunAsync(call, ParseAsync, cancellationToken);
 
-        async ValueTask<ParsedResponse<DiststoreEntry?>> ParseAsync(
+        async ValueTask<ParsedResponse<DiststoreEntry?>?> ParseAsync(
             ServerResponse response,
             Problem? problem,
             CancellationToken attemptCancellation
@@ -35,7 +35,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
             {
                 200 => new(await ReadEntryAsync(response, key, attemptCancellation).ConfigureAwait(false)),
                 404 when problem?.Code == DiststoreProblem.NoSuchKey => new(null),
-                _ => ParsedResponse<DiststoreEntry?>.None,
+                _ => null,
             };
     }
 
@@ -50,7 +50,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
             .WithHeader("If-None-Match", knownVersion.ToEntityTag());
         return runner.RunAsync(call, ParseAsync, cancellationToken);
 
-        async ValueTask<ParsedResponse<ConditionalReadResult>> ParseAsync(
+        async ValueTask<ParsedResponse<ConditionalReadResult>?> ParseAsync(
             ServerResponse response,
             Problem? problem,
             CancellationToken attemptCancellation
@@ -67,7 +67,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
                 case 404 when problem?.Code == DiststoreProblem.NoSuchKey:
                     return new(new ConditionalReadResult(ConditionalReadStatus.NotFound, Entry: null));
                 default:
-                    return ParsedResponse<ConditionalReadResult>.None;
+                    return null;
             }
         }
     }
@@ -79,12 +79,12 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
 
         // A response to HEAD has no body that could name the problem. But on this route a node sends 404 only for a
         // missing key.
-        ParsedResponse<EntryInfo?> Parse(ServerResponse response, Problem? problem) =>
+        ParsedResponse<EntryInfo?>? Parse(ServerResponse response, Problem? problem) =>
             response.Status switch
             {
                 200 => new(InfoFromHeaders(response, key, response.Length)),
                 404 when response.IsFromNode => new(null),
-                _ => ParsedResponse<EntryInfo?>.None,
+                _ => null,
             };
     }
 
@@ -100,7 +100,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
             .WithHeader("If-Range", range?.IfVersion?.ToEntityTag());
         return runner.RunAsync(call, ParseAsync, cancellationToken);
 
-        async ValueTask<ParsedResponse<OpenedEntry?>> ParseAsync(
+        async ValueTask<ParsedResponse<OpenedEntry?>?> ParseAsync(
             ServerResponse response,
             Problem? problem,
             CancellationToken attemptCancellation
@@ -108,10 +108,9 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         {
             if (response.Status is not (200 or 206))
             {
-                return problem?.Code == DiststoreProblem.NoSuchKey ? new(null) : ParsedResponse<OpenedEntry?>.None;
+                return problem?.Code == DiststoreProblem.NoSuchKey ? new(null) : null;
             }
 
-            Stream body = await response.OpenAsync(attemptCancellation).ConfigureAwait(false);
             EntryInfo info = InfoFromHeaders(response, key, response.Length);
             long offset = 0;
             long? totalSize = response.Length;
@@ -121,8 +120,8 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
                 totalSize = response.Range?.Length;
             }
 
-            var content = new TimedStream(body, readTimeout, runner.Time);
-            return new(new OpenedEntry(info, content, offset, totalSize, response));
+            Stream content = await response.OpenAsync(readTimeout: null, attemptCancellation).ConfigureAwait(false);
+            return new(new OpenedEntry(info, content, offset, totalSize));
         }
     }
 

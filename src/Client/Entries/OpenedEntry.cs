@@ -3,15 +3,12 @@ namespace Diststore.Client;
 /// <summary>A value that is read as a stream. Dispose it to release its connection.</summary>
 public sealed class OpenedEntry : IAsyncDisposable, IDisposable
 {
-    private readonly IDisposable _response;
-
-    internal OpenedEntry(EntryInfo info, Stream content, long offset, long? total, IDisposable response)
+    internal OpenedEntry(EntryInfo info, Stream content, long offset, long? total)
     {
         Info = info;
         Content = content;
         Offset = offset;
         TotalSize = total;
-        _response = response;
     }
 
     /// <summary>The metadata. Its <see cref="EntryInfo.Size"/> is the size of the returned range.</summary>
@@ -31,16 +28,8 @@ public sealed class OpenedEntry : IAsyncDisposable, IDisposable
     public long? TotalSize { get; }
 
     /// <inheritdoc/>
-    public void Dispose()
-    {
-        Content.Dispose();
-        _response.Dispose();
-    }
+    public void Dispose() => Content.Dispose();
 
     /// <inheritdoc/>
-    public async ValueTask DisposeAsync()
-    {
-        await Content.DisposeAsync().ConfigureAwait(false);
-        _response.Dispose();
-    }
+    public ValueTask DisposeAsync() => Content.DisposeAsync();
 }

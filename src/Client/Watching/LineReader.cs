@@ -7,16 +7,18 @@ internal sealed class LineTooLongException(string message) : IOException(message
 /// Reads lines from a stream. The memory of a returned line is valid only until the next call of
 /// <see cref="ReadAsync"/>.
 /// </summary>
-internal sealed class LineReader(Stream stream, int maxBytes)
+/// <param name="stream">The stream.</param>
+/// <param name="maxBytes">The maximum length of a line.</param>
+/// <param name="initialBytes">The size of the buffer while all lines are short.</param>
+/// <param name="isFile">True if the last line may lack its line feed. A response that ends so is incomplete.</param>
+internal sealed class LineReader(Stream stream, int maxBytes, int initialBytes = 16 * 1024, bool isFile = false)
 {
-    private const int InitialBufferBytes = 16 * 1024;
-
-    private byte[] _buffer = new byte[InitialBufferBytes];
+    private byte[] _buffer = new byte[initialBytes];
     private int _start; // the offset in the buffer of the first byte that was not returned yet
     private int _end; // the offset after the last byte that was read from the stream
 
     /// <summary>Returns the next line without its line feed, or null at the end of the stream.</summary>
-    /// <exception cref="EndOfStreamException">The stream ends within a line.</exception>
+    /// <exception cref="EndOfStreamException">A response ends within a line.</exception>
     /// <exception cref="LineTooLongException">The line exceeds the maximum length.</exception>
     public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(CancellationToken cancellationToken)
     {
@@ -43,12 +45,19 @@ internal sealed class LineReader(Stream stream, int maxBytes)
             int read = await stream.ReadAsync(_buffer.AsMemory(_end), cancellationToken).ConfigureAwait(false);
             if (read == 0)
             {
-                if (_start != _end)
+                if (_start == _end)
+                {
+                    return null;
+                }
+
+                if (!isFile)
                 {
                     throw new EndOfStreamException("The response ends within a line.");
                 }
 
-                return null;
+                ReadOnlyMemory<byte> lastLine = _buffer.AsMemory(_start.._end);
+                _start = _end;
+                return lastLine;
             }
 
             _end += read;
@@ -65,8 +74,8 @@ internal sealed class LineReader(Stream stream, int maxBytes)
         {
             // A long line may have enlarged the buffer. The buffer returns to its initial size once the bytes that are
             // not returned yet fit into that size.
-            bool canShrink = buffered < InitialBufferBytes && _buffer.Length > InitialBufferBytes;
-            byte[] target = canShrink ? new byte[InitialBufferBytes] : _buffer;
+            bool canShrink = buffered < initialBytes && _buffer.Length > initialBytes;
+            byte[] target = canShrink ? new byte[initialBytes] : _buffer;
             _buffer.AsSpan(_start, buffered).CopyTo(target);
             _buffer = target;
             _start = 0;

@@ -55,19 +55,13 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         long lastLineAt = runner.Time.GetTimestamp();
         for (int attempt = 1; ; attempt++)
         {
-            Attempt<Connection> connectAttempt = await ConnectAsync(
-                    query,
-                    since,
-                    addressIndex,
-                    attempt,
-                    cancellationToken
-                )
+            Attempt<Stream> connectAttempt = await ConnectAsync(query, since, addressIndex, attempt, cancellationToken)
                 .ConfigureAwait(false);
             Failure? failure = connectAttempt.Failure;
-            if (connectAttempt.Result.IsResult)
+            if (connectAttempt.Result?.Value is { } body)
             {
-                Connection connection = connectAttempt.Result.Value;
-                await using var _ = connection.ConfigureAwait(false);
+                await using var _ = body.ConfigureAwait(false);
+                var connection = new Connection(new LineReader(body, options.MaxChangeBytes));
                 while (true)
                 {
                     Line line = await connection.NextAsync(since, cancellationToken).ConfigureAwait(false);
@@ -178,12 +172,12 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         return runner.RunAsync(call, Parse, cancellationToken);
 
         // A response to HEAD has no body, and so no problem code. The status 410 means that the changes are gone.
-        static ParsedResponse<bool> Parse(ServerResponse response, Problem? problem) =>
+        static ParsedResponse<bool>? Parse(ServerResponse response, Problem? problem) =>
             response.Status switch
             {
                 200 when response.IsFromNode => new(true),
                 410 when response.IsFromNode => new(false),
-                _ => ParsedResponse<bool>.None,
+                _ => null,
             };
     }
 
@@ -286,7 +280,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         }
     }
 
-    private async Task<Attempt<Connection>> ConnectAsync(
+    private async Task<Attempt<Stream>> ConnectAsync(
         string query,
         string? since,
         int addressIndex,
@@ -305,7 +299,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         );
 
         ClientInstruments.Operation operation = runner.StartMeasuring(call);
-        Attempt<Connection> result = await runner
+        Attempt<Stream> result = await runner
             .AttemptAsync(call, new CallBearerToken(), addressIndex, timeLimit, ParseAsync, cancellationToken)
             .ConfigureAwait(false);
         Failure? failure = result.Failure;
@@ -323,7 +317,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
 
         return result;
 
-        async ValueTask<ParsedResponse<Connection>> ParseAsync(
+        async ValueTask<ParsedResponse<Stream>?> ParseAsync(
             ServerResponse response,
             Problem? problem,
             CancellationToken attemptCancellation
@@ -338,12 +332,10 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 response.ContentType?.StartsWith(MediaTypes.JsonLines, StringComparison.OrdinalIgnoreCase) == true;
             if (response.Status != 200 || !isJsonLines)
             {
-                return ParsedResponse<Connection>.None;
+                return null;
             }
 
-            Stream body = await response.OpenAsync(attemptCancellation).ConfigureAwait(false);
-            var stream = new TimedStream(body, options.WatchIdleTimeout, runner.Time);
-            return new(new Connection(stream, new LineReader(stream, options.MaxChangeBytes), response));
+            return new(await response.OpenAsync(options.WatchIdleTimeout, attemptCancellation).ConfigureAwait(false));
         }
     }
 
@@ -351,7 +343,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     private readonly record struct Line(LineKind Kind, Change? Change = null, Failure? Failure = null);
 
     /// <summary>A response that is read line by line.</summary>
-    private sealed class Connection(Stream stream, LineReader lines, ServerResponse response) : IAsyncDisposable
+    private sealed class Connection(LineReader lines)
     {
         /// <summary>Reads the next line. <paramref name="since"/> is used only in the message of an error.</summary>
         public async ValueTask<Line> NextAsync(string? since, CancellationToken cancellationToken)
@@ -379,12 +371,6 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 // The caller has canceled the watch. A canceled read can fail with any exception.
                 throw new OperationCanceledException("The operation was canceled.", e, cancellationToken);
             }
-        }
-
-        public async ValueTask DisposeAsync()
-        {
-            await stream.DisposeAsync().ConfigureAwait(false);
-            response.Dispose();
         }
 
         private static Line Parse(ReadOnlyMemory<byte> line)

@@ -19,26 +19,14 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         string target = EntryReads.KeyPath + Keys.ToSegment(key) + ExpiryQuery(expiry);
         Call call = CreateCall("put", HttpMethod.Put, target, options, content, hasSingleUseBody, isLongRunning)
             .WithCondition(options?.Condition);
-        return RunWriteAsync(call, SuccessStatus, cancellationToken);
-
-        static WriteStatus? SuccessStatus(ServerResponse response) =>
-            response.Status switch
-            {
-                201 => WriteStatus.Created,
-                204 => WriteStatus.Replaced,
-                _ => null,
-            };
+        return RunWriteAsync(call, WriteStatus.Replaced, cancellationToken);
     }
 
     public Task<WriteResult> DeleteAsync(string key, WriteOptions? options, CancellationToken cancellationToken)
     {
         Call call = CreateCall("delete", HttpMethod.Delete, EntryReads.KeyPath + Keys.ToSegment(key), options)
             .WithCondition(options?.Condition);
-        return RunWriteAsync(
-            call,
-            static response => response.Status == 204 ? WriteStatus.Deleted : null,
-            cancellationToken
-        );
+        return RunWriteAsync(call, WriteStatus.Deleted, cancellationToken);
     }
 
     public Task<WriteResult> TouchAsync(
@@ -52,11 +40,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         string query = expiry == Expiry.Never ? "?ttl=none" : ExpiryQuery(expiry);
         Call call = CreateCall("touch", HttpMethod.Patch, EntryReads.KeyPath + Keys.ToSegment(key) + query, options)
             .WithCondition(options?.Condition);
-        return RunWriteAsync(
-            call,
-            static response => response.Status == 204 ? WriteStatus.Touched : null,
-            cancellationToken
-        );
+        return RunWriteAsync(call, WriteStatus.Touched, cancellationToken);
     }
 
     public Task<IncrementResult> IncrementAsync(
@@ -108,7 +92,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         return deleted;
     }
 
-    private async ValueTask<ParsedResponse<IncrementResult>> ParseIncrementAsync(
+    private async ValueTask<ParsedResponse<IncrementResult>?> ParseIncrementAsync(
         ServerResponse response,
         Problem? problem,
         CancellationToken attemptCancellation
@@ -135,11 +119,11 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
             case 409 when problem?.Code == DiststoreProblem.Conflict:
                 return new(new IncrementResult { Status = IncrementStatus.NotANumber, Node = response.Node });
             default:
-                return ParsedResponse<IncrementResult>.None;
+                return null;
         }
     }
 
-    private async ValueTask<ParsedResponse<TransactionResult>> ParseTransactionAsync(
+    private async ValueTask<ParsedResponse<TransactionResult>?> ParseTransactionAsync(
         ServerResponse response,
         Problem? problem,
         CancellationToken attemptCancellation
@@ -179,7 +163,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
                 };
                 return new(conflict);
             default:
-                return ParsedResponse<TransactionResult>.None;
+                return null;
         }
     }
 
@@ -232,31 +216,31 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     private static OperationResult ToResult(ResultBody result) =>
         new(result.Key, EntryVersion.ParseOrNull(result.Version), result.Number);
 
-    /// <summary>
-    /// Runs a put, delete or touch. <paramref name="getSuccessStatus"/> maps the response of an applied write to a
-    /// <see cref="WriteStatus"/>, and any other response to null.
-    /// </summary>
-    private Task<WriteResult> RunWriteAsync(
-        Call call,
-        Func<ServerResponse, WriteStatus?> getSuccessStatus,
-        CancellationToken cancellationToken
-    )
+    /// <summary>Runs a put, delete or touch. <paramref name="success"/> is the meaning of the status 204.</summary>
+    private Task<WriteResult> RunWriteAsync(Call call, WriteStatus success, CancellationToken cancellationToken)
     {
         return runner.RunAsync(call, Parse, cancellationToken);
 
-        ParsedResponse<WriteResult> Parse(ServerResponse response, Problem? problem)
+        ParsedResponse<WriteResult>? Parse(ServerResponse response, Problem? problem)
         {
             // A response without a node's name comes from a proxy. A proxy's HTTP status does not tell the outcome of
             // the write.
             if (!response.IsFromNode)
             {
-                return ParsedResponse<WriteResult>.None;
+                return null;
             }
 
-            WriteStatus? status = getSuccessStatus(response) ?? RefusalStatus(problem);
+            WriteStatus? status = response.Status switch
+            {
+                201 when success == WriteStatus.Replaced => WriteStatus.Created,
+                204 => success,
+                _ when problem?.Code == DiststoreProblem.ConditionFailed => WriteStatus.ConditionFailed,
+                _ when problem?.Code == DiststoreProblem.NoSuchKey => WriteStatus.NotFound,
+                _ => null,
+            };
             if (status is null)
             {
-                return ParsedResponse<WriteResult>.None;
+                return null;
             }
 
             session?.RecordWrite(response.Sequence);
@@ -271,12 +255,4 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
             return new(result);
         }
     }
-
-    private static WriteStatus? RefusalStatus(Problem? problem) =>
-        problem?.Code switch
-        {
-            DiststoreProblem.ConditionFailed => WriteStatus.ConditionFailed,
-            DiststoreProblem.NoSuchKey => WriteStatus.NotFound,
-            _ => null,
-        };
 }

@@ -63,8 +63,6 @@ public enum IncrementStatus
 /// <summary>The result of an increment.</summary>
 public sealed record IncrementResult
 {
-    private readonly long _number;
-
     /// <summary>The outcome.</summary>
     public required IncrementStatus Status { get; init; }
 
@@ -79,9 +77,9 @@ public sealed record IncrementResult
                 throw new InvalidOperationException($"The increment was not applied: {Status}.");
             }
 
-            return _number;
+            return field;
         }
-        init => _number = value;
+        init;
     }
 
     /// <summary>The written version, or null if none was written.</summary>
@@ -97,5 +95,5 @@ public sealed record IncrementResult
     public string? Node { get; init; }
 
     /// <summary>Returns the outcome and, if there is one, the number.</summary>
-    public override string ToString() => Status == IncrementStatus.Incremented ? $"{Status}: {_number}" : $"{Status}";
+    public override string ToString() => Status == IncrementStatus.Incremented ? $"{Status}: {Number}" : $"{Status}";
 }

@@ -19,108 +19,77 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
     // Node scheduler only.
     private readonly ConcurrencyLimiter _slots = new(MaxRunningCalls, MaxWaitingCalls, answerTimeout / 2, context.Time);
 
-    private enum CallOutcome
-    {
-        Answered,
-        NoSuchNode,
-        NoAnswer,
-    }
-
     private string Name => context.Settings.Name;
 
     /// <summary>Asks a node to give up its role.</summary>
-    public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken)
-    {
-        (CallOutcome outcome, RoleResult? result) = await CallAsync(
+    public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken) =>
+        await CallAsync(
             node,
             static peer => peer.StepDownAsync(),
+            new RoleResult(RoleOutcome.UnknownNode, Name, NoSuchNode(node)),
+            new RoleResult(RoleOutcome.Unavailable, Name, $"{node} did not answer; check the cluster status"),
             cancellationToken
         );
-        if (outcome == CallOutcome.NoSuchNode)
-        {
-            return new RoleResult(RoleOutcome.UnknownNode, Name, NoSuchNode(node));
-        }
-
-        return result
-            ?? new RoleResult(RoleOutcome.Unavailable, Name, $"{node} did not answer; check the cluster status");
-    }
 
     /// <summary>Reads a key that a node holds.</summary>
-    public async ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken)
-    {
-        (CallOutcome outcome, ReadResult result) = await CallAsync(
+    public async ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken) =>
+        await CallAsync(
             node,
             peer => peer.GetLocalAsync(key),
+            new ReadResult(ReadOutcome.UnknownNode, Entry: null, Name, NoSuchNode(node)),
+            new ReadResult(ReadOutcome.Unavailable, Entry: null, Name, $"{node} does not answer"),
             cancellationToken
         );
-        return outcome switch
-        {
-            CallOutcome.Answered => result,
-            CallOutcome.NoSuchNode => new ReadResult(ReadOutcome.UnknownNode, Entry: null, Name, NoSuchNode(node)),
-            _ => new ReadResult(ReadOutcome.Unavailable, Entry: null, Name, $"{node} does not answer"),
-        };
-    }
 
     /// <summary>Runs <paramref name="write"/>, a put or delete of a local-only entry, on a node.</summary>
     public async ValueTask<WriteResult> WriteAsync(
         string? node,
         Func<IPeer, Task<WriteResult>> write,
         CancellationToken cancellationToken
-    )
-    {
-        (CallOutcome outcome, WriteResult result) = await CallAsync(node, write, cancellationToken);
-        return outcome switch
-        {
-            CallOutcome.Answered => result,
-            CallOutcome.NoSuchNode => new WriteResult(
-                WriteOutcome.UnknownNode,
-                Version: default,
-                Name,
-                NoSuchNode(node)
-            ),
-            _ => new WriteResult(WriteOutcome.Unknown, Version: default, Name, $"{node} did not answer"),
-        };
-    }
-
-    /// <summary>Lists a page of the keys that a node holds.</summary>
-    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellationToken)
-    {
-        (CallOutcome outcome, KeysResult? result) = await CallAsync(
+    ) =>
+        await CallAsync(
             node,
-            peer => peer.GetKeysAsync(after),
+            write,
+            new WriteResult(WriteOutcome.UnknownNode, Version: default, Name, NoSuchNode(node)),
+            new WriteResult(WriteOutcome.Unknown, Version: default, Name, $"{node} did not answer"),
             cancellationToken
         );
-        if (outcome == CallOutcome.NoSuchNode)
-        {
-            return new KeysResult(KeysOutcome.UnknownNode, Keys: [], Next: null, Name, NoSuchNode(node));
-        }
 
-        return result ?? new KeysResult(KeysOutcome.Unavailable, Keys: [], Next: null, Name, $"{node} does not answer");
-    }
+    /// <summary>Lists a page of the keys that a node holds.</summary>
+    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellationToken) =>
+        await CallAsync(
+            node,
+            peer => peer.GetKeysAsync(after),
+            new KeysResult(KeysOutcome.UnknownNode, Keys: [], Next: null, Name, NoSuchNode(node)),
+            new KeysResult(KeysOutcome.Unavailable, Keys: [], Next: null, Name, $"{node} does not answer"),
+            cancellationToken
+        );
 
     /// <summary>Reads the next part of a backup that a node has started.</summary>
     public async ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellationToken)
     {
-        (_, BackupPart? part) = await CallAsync(node, peer => peer.ReadBackupAsync(id), cancellationToken);
-        return part ?? new BackupPart(Bytes: null);
+        var failed = new BackupPart(Bytes: null);
+        return await CallAsync(node, peer => peer.ReadBackupAsync(id), failed, failed, cancellationToken);
     }
 
     /// <summary>Ends a backup that a node has started.</summary>
     public async ValueTask EndBackupAsync(string node, Guid id) =>
-        await CallAsync(node, peer => peer.EndBackupAsync(id), CancellationToken.None);
+        await CallAsync(node, peer => peer.EndBackupAsync(id), false, false, CancellationToken.None);
 
     private static string NoSuchNode(string? node) => $"no live node has the name {node}";
 
-    // After NoAnswer it is unknown whether the node has done the request.
-    private async Task<(CallOutcome Outcome, T? Result)> CallAsync<T>(
+    // If the result is whenNoAnswer, it is unknown whether the node has done the request.
+    private async Task<T> CallAsync<T>(
         string? node,
         Func<IPeer, Task<T>> request,
+        T whenNoSuchNode,
+        T whenNoAnswer,
         CancellationToken cancellationToken
     )
     {
         if (node is null || node == Name)
         {
-            return (CallOutcome.Answered, await request(self).WaitAsync(cancellationToken));
+            return await request(self).WaitAsync(cancellationToken);
         }
 
         Task<T> answer = CallLimitedAsync(() => request(context.Peer(node)));
@@ -135,16 +104,16 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
         );
         try
         {
-            return (CallOutcome.Answered, await answer.WaitAsync(cancellationToken));
+            return await answer.WaitAsync(cancellationToken);
         }
         catch (NodeNotFoundException)
         {
-            return (CallOutcome.NoSuchNode, default);
+            return whenNoSuchNode;
         }
         catch (Exception e) when (e is not OperationCanceledException || !cancellationToken.IsCancellationRequested)
         {
             context.Log.CallFailed(node, e.Message);
-            return (CallOutcome.NoAnswer, default);
+            return whenNoAnswer;
         }
     }
 

@@ -153,7 +153,10 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         _namedCalls = new NamedCalls(_context, this, _writes.AnswerTimeout);
         _roleChanges = new RoleChanges(_context, _roleManager, _writes.AnswerTimeout);
         _statusReporter = new StatusReporter(_context, _roleManager, copies, _observer, _roleChanges);
-        RegisterGauges(store, copies);
+        if (_context.Instruments.Meter is { } meter)
+        {
+            new NodeGauges(meter, this, store, _roleManager, settings).Observe();
+        }
     }
 
     /// <summary>
@@ -668,24 +671,11 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
             return true;
         });
 
-    private void RegisterGauges(IStore store, LocalCache copies)
-    {
-        if (_context.Instruments.Meter is { } meter)
-        {
-            NodeSettings settings = _context.Settings;
-            var gauges = new NodeGauges(meter, settings.Name);
-            gauges.Observe(this, store, settings.DataMaxBytes, copies, _roleManager, settings.Voters);
-        }
-    }
-
     private void StartLoops()
     {
         _notReadyReason = null;
         _statusReporter.HasStarted = true;
-        if (_context.Store.State.View is { } storedView)
-        {
-            _roleManager.Views.Adopt(storedView);
-        }
+        _roleManager.Views.Adopt(_context.Store.State.View);
 
         _context.RunInBackground(_observer.RunAsync());
         _context.RunInBackground(_poller.RunAsync());

@@ -10,43 +10,29 @@ namespace Diststore.Core.Nodes;
 
 /// <summary>Registers the metrics that show the node's current state. They may be read on any thread.</summary>
 /// <param name="meter">The node's meter.</param>
-/// <param name="name">The node's name.</param>
-internal sealed class NodeGauges(Meter meter, string name)
+/// <param name="node">The node.</param>
+/// <param name="store">The node's store.</param>
+/// <param name="roleManager">Has the node's copies, its source of reads, and the result of its scrub.</param>
+/// <param name="settings">The node's settings.</param>
+internal sealed class NodeGauges(Meter meter, Node node, IStore store, RoleManager roleManager, NodeSettings settings)
 {
-    private readonly KeyValuePair<string, object?> _nodeNameTag = NodeMeters.TagOf(name);
+    private readonly KeyValuePair<string, object?> _nodeNameTag = NodeMeters.TagOf(node.Name);
 
     /// <summary>Registers the gauges of the node's state.</summary>
-    /// <param name="node">The node.</param>
-    /// <param name="store">The node's store.</param>
-    /// <param name="quotaBytes">The limit of the store's data in bytes; 0 for none.</param>
-    /// <param name="copies">The node's copies.</param>
-    /// <param name="roleManager">
-    /// Knows whether the node serves reads from its store or its copies, and whether its store is intact.
-    /// </param>
-    /// <param name="voters">
-    /// Returns the voters that the node knows, and whether each answers. Must be thread-safe.
-    /// </param>
-    public void Observe(
-        Node node,
-        IStore store,
-        long quotaBytes,
-        LocalCache copies,
-        RoleManager roleManager,
-        Func<VoterReport> voters
-    )
+    public void Observe()
     {
-        ObserveLogAndIntegrity(store, copies, roleManager);
-        ObserveCluster(node, voters);
-        ObserveSizes(store, quotaBytes, copies);
+        ObserveLogAndIntegrity();
+        ObserveCluster();
+        ObserveSizes();
     }
 
     // The node serves either its copies or its store. Returns the sequence through which the served data has all
     // changes.
-    private static long FollowedSequence(IStore store, LocalCache copies, RoleManager roleManager)
+    private long FollowedSequence()
     {
         if (roleManager.ReadSource.Kind == ReadSourceKind.Copies)
         {
-            return copies.CurrentState.CompleteThrough?.Sequence ?? 0;
+            return roleManager.Copies.CurrentState.CompleteThrough?.Sequence ?? 0;
         }
 
         return store.State.Applied.Sequence;
@@ -63,7 +49,7 @@ internal sealed class NodeGauges(Meter meter, string name)
         return report.Voters.Count(static voter => !voter.Answers);
     }
 
-    private void ObserveLogAndIntegrity(IStore store, LocalCache copies, RoleManager roleManager)
+    private void ObserveLogAndIntegrity()
     {
         AddGauge(
             "diststore.sequence.pending",
@@ -78,7 +64,7 @@ internal sealed class NodeGauges(Meter meter, string name)
             "diststore.sequence.followed",
             unit: null,
             "The last sequence of the primary's changes that the node has.",
-            () => FollowedSequence(store, copies, roleManager)
+            () => FollowedSequence()
         );
         AddGauge(
             "diststore.sequence.verified",
@@ -97,7 +83,7 @@ internal sealed class NodeGauges(Meter meter, string name)
         );
     }
 
-    private void ObserveCluster(Node node, Func<VoterReport> voters)
+    private void ObserveCluster()
     {
         meter.CreateObservableGauge(
             "diststore.role",
@@ -122,11 +108,11 @@ internal sealed class NodeGauges(Meter meter, string name)
             "diststore.voters.missing",
             "{voter}",
             "Voters that do not answer this node. Not reported if this node is not a voter.",
-            () => CountSilentVoters(voters())
+            () => CountSilentVoters(settings.Voters())
         );
     }
 
-    private void ObserveSizes(IStore store, long quotaBytes, LocalCache copies)
+    private void ObserveSizes()
     {
         AddGauge("diststore.store.entries", "{entry}", "Replicated entries that the store holds.", () =>
             store.State.Entries
@@ -152,17 +138,17 @@ internal sealed class NodeGauges(Meter meter, string name)
             store.State.LiveBytes
         );
         AddGauge("diststore.store.limit", "By", "The quota of the store. Not reported without a quota.", () =>
-            quotaBytes > 0 ? quotaBytes : null
+            settings.DataMaxBytes > 0 ? settings.DataMaxBytes : null
         );
-        AddGauge("diststore.copies.entries", "{entry}", "Copies that the node keeps.", () => copies.Count);
-        AddGauge("diststore.copies.size", "By", "Memory that the copies use.", () => copies.Bytes);
+        AddGauge("diststore.copies.entries", "{entry}", "Copies that the node keeps.", () => roleManager.Copies.Count);
+        AddGauge("diststore.copies.size", "By", "Memory that the copies use.", () => roleManager.Copies.Bytes);
     }
 
     // The gauge has no measurement while read returns null.
     private void AddGauge(string name, string? unit, string description, Func<long?> read) =>
         meter.CreateObservableGauge<long>(
             name,
-            () => read() is { } value ? [new Measurement<long>(value, _nodeNameTag)] : Array.Empty<Measurement<long>>(),
+            () => read() is { } value ? [new(value, _nodeNameTag)] : [],
             unit,
             description
         );

@@ -32,10 +32,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
         if (views.Newest?.Epoch < minEpoch)
         {
             MasterView? stored = await context.CallRegistryAsync(static registry => registry.ReadAsync());
-            if (stored is not null)
-            {
-                views.Adopt(stored);
-            }
+            views.Adopt(stored);
         }
 
         if (views.Newest is null)
@@ -97,10 +94,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
     /// </summary>
     public void OnPrimaryFailed(MasterView view, MasterView? repliedView)
     {
-        if (repliedView is not null)
-        {
-            views.Adopt(repliedView);
-        }
+        views.Adopt(repliedView);
 
         bool isReportDue = IsReportDue(view);
         if (views.IsNewest(view) && isReportDue)

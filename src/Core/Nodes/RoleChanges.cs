@@ -32,10 +32,7 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
         {
             Task<OperatorReply> call = request(context.Transport.Registry);
             OperatorReply reply = await call.WaitAsync(answerTimeout, context.Time, context.Stopping);
-            if (reply.View is { } view)
-            {
-                roleManager.Views.Adopt(view);
-            }
+            roleManager.Views.Adopt(reply.View);
 
             return new RoleResult(reply.Outcome, Name, reply.Detail);
         }

@@ -154,16 +154,4 @@ public enum ChangeOutcome
 }
 
 /// <summary>No majority of the voters answers, or no reachable process knows the voters.</summary>
-public sealed class MetadataUnavailableException : Exception
-{
-    /// <summary>Creates an exception without a message, for serializers.</summary>
-    public MetadataUnavailableException() { }
-
-    /// <summary>Creates an exception with a message.</summary>
-    public MetadataUnavailableException(string message)
-        : base(message) { }
-
-    /// <summary>Creates an exception with a message and a cause.</summary>
-    public MetadataUnavailableException(string message, Exception inner)
-        : base(message, inner) { }
-}
+public sealed class MetadataUnavailableException(string message) : Exception(message);

@@ -226,10 +226,7 @@ internal sealed record FailureDetector
         Reservation is { } known && known.Reservation == reservation ? Now - known.Since : TimeSpan.Zero;
 
     /// <summary>Returns the remaining time of a maintenance.</summary>
-    public TimeSpan RemainingTime(Maintenance maintenance) =>
-        Maintenances.TryGetValue(maintenance.StoreId, out var known) && known.Duration == maintenance.Duration
-            ? maintenance.Duration - (Now - known.Since)
-            : maintenance.Duration;
+    public TimeSpan RemainingTime(Maintenance maintenance) => maintenance.Duration - (Now - TimerOf(maintenance).Since);
 
     // True if the node is a member, and this activation has not yet run enough rounds to count it as lost.
     private bool IsUndecided(string name) =>

@@ -149,20 +149,13 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
     }
 
     private Task<LogReply?> FindInPrimaryLogAsync(MasterView view, LogPosition position) =>
-        context.CallAsync(
-            view.Primary.Name,
-            peer => peer.FindInLogAsync(new LogRequest(view, position)),
-            context.Settings.ReplyTimeout
-        );
+        context.CallAsync(view.Primary.Name, peer => peer.FindInLogAsync(new LogRequest(view, position)));
 
     // Returns whether the primary's log has the position, or null if the primary cannot tell yet. Adopts the reply's
     // view.
     private bool? PrimaryHasPosition(MasterView view, LogReply? reply)
     {
-        if (reply?.View is { } newer)
-        {
-            views.Adopt(newer);
-        }
+        views.Adopt(reply?.View);
 
         // TooOld means that the primary no longer knows the epochs of such old positions. This is no evidence of a
         // loss.

@@ -202,22 +202,37 @@ internal sealed class NodeContext
 
     /// <summary>
     /// Calls another node. Returns <see langword="null"/> if no answer came in time. The outcome of the call is then
-    /// unknown, whatever the cause.
+    /// unknown, whatever the cause. The default timeout is <see cref="NodeSettings.ReplyTimeout"/>.
     /// </summary>
-    public Task<T?> CallAsync<T>(string node, Func<IPeer, Task<T>> call, TimeSpan timeout)
+    public Task<T?> CallAsync<T>(string node, Func<IPeer, Task<T>> call, TimeSpan? timeout = null)
         where T : class? => CallAsync(node, (ITransport _) => call(Peer(node)), timeout);
 
-    /// <inheritdoc cref="CallAsync{T}(string, Func{IPeer, Task{T}}, TimeSpan)"/>
-    public async Task<T?> CallAsync<T>(string node, Func<ITransport, Task<T>> call, TimeSpan timeout)
+    /// <inheritdoc cref="CallAsync{T}(string, Func{IPeer, Task{T}}, TimeSpan?)"/>
+    public async Task<T?> CallAsync<T>(string node, Func<ITransport, Task<T>> call, TimeSpan? timeout = null)
         where T : class?
     {
         try
         {
-            return await call(Transport).WaitAsync(timeout, Time, CancellationForCallsTo(node));
+            timeout ??= Settings.ReplyTimeout;
+            return await call(Transport).WaitAsync(timeout.Value, Time, CancellationForCallsTo(node));
         }
         catch (Exception e) when (e is not OperationCanceledException || !Stopping.IsCancellationRequested)
         {
             Log.CallFailed(node, e.Message);
+            return null;
+        }
+    }
+
+    /// <summary>Waits for this node's own answer. Returns <see langword="null"/> if it does not come in time.</summary>
+    public async Task<T?> WithTimeoutAsync<T>(Task<T> answer, TimeSpan timeout)
+        where T : class
+    {
+        try
+        {
+            return await answer.WaitAsync(timeout, Time, Stopping);
+        }
+        catch (TimeoutException)
+        {
             return null;
         }
     }
@@ -245,8 +260,7 @@ internal sealed class NodeContext
         IEnumerable<string> others = Transport.Members.Where(name => name != Self.Name);
         return Task.WhenAll(others.Select(PingAsync));
 
-        Task<PingReply?> PingAsync(string name) =>
-            CallAsync(name, static peer => peer.PingAsync(write: false), Settings.ReplyTimeout);
+        Task<PingReply?> PingAsync(string name) => CallAsync(name, static peer => peer.PingAsync(write: false));
     }
 
     /// <summary>Reads the stored view. <c>IsAnswered</c> is false if the registry did not answer.</summary>

@@ -117,9 +117,5 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
     }
 
     private Task<PingReply?> PingAsync(string primary, Func<ITransport, IPeer> route) =>
-        context.CallAsync(
-            primary,
-            transport => route(transport).PingAsync(write: false),
-            context.Settings.ReplyTimeout
-        );
+        context.CallAsync(primary, transport => route(transport).PingAsync(write: false));
 }

@@ -53,9 +53,17 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
     /// <summary>Returns whether this node acts in the view of that epoch and knows no newer one.</summary>
     public bool IsActiveAndNewest(long epoch) => Active?.Epoch == epoch && Newest?.Epoch == epoch;
 
-    /// <summary>Adopts a view if it is newer than all known ones and does not conflict with this node's data.</summary>
-    public void Adopt(MasterView view)
+    /// <summary>
+    /// Adopts a view if it is newer than all known ones and does not conflict with this node's data. Ignores
+    /// <see langword="null"/>, which a reply without a view has.
+    /// </summary>
+    public void Adopt(MasterView? view)
     {
+        if (view is null)
+        {
+            return;
+        }
+
         if (ClusterIdentity.Differ(context.Store.State.ClusterIdentity, view.ClusterIdentity))
         {
             // Ignore a view of another cluster, because a foreign node may have sent it. ClusterObserver handles the

@@ -82,9 +82,9 @@ internal static class TokenLines
         }
 
         string name = fields[0];
-        TokenRole? role = ParseRole(fields[1]);
+        var role = (TokenRole)Array.IndexOf(RoleNames.All, fields[1]);
         string hash = fields[2];
-        if (!IsValidName(name) || role is null || !IsValidHash(hash))
+        if (!IsValidName(name) || !Enum.IsDefined(role) || !IsValidHash(hash))
         {
             return null;
         }
@@ -99,22 +99,13 @@ internal static class TokenLines
             }
         }
 
-        return new TokenLine(name, role.Value, Convert.FromHexString(hash), prefix);
+        return new TokenLine(name, role, Convert.FromHexString(hash), prefix);
     }
 
     private static bool IsValidName(string name) => name.Length <= MaxNameLength && HeaderText.IsVisibleAscii(name);
 
     private static bool IsValidHash(string hex) =>
         hex.Length == 2 * SHA256.HashSizeInBytes && hex.All(char.IsAsciiHexDigit);
-
-    private static TokenRole? ParseRole(string text) =>
-        text switch
-        {
-            "read" => TokenRole.Read,
-            "write" => TokenRole.Write,
-            "admin" => TokenRole.Admin,
-            _ => null,
-        };
 
     // Decodes a percent-encoded key prefix. Returns null if it is invalid.
     private static string? ParsePrefix(string encoded)

@@ -23,7 +23,7 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
     private static readonly TimeSpan LogPeriod = TimeSpan.FromMinutes(1);
 
     private readonly Lock _lock = new();
-    private readonly List<TrackedConnection> _open = []; // guarded by _lock
+    private readonly HashSet<TrackedConnection> _open = []; // guarded by _lock
 
     // Each RefusalLimit allows one log line per period and address. All clients are passed as IPAddress.None, so they
     // share that one line.
@@ -57,18 +57,6 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
             lock (_lock)
             {
                 return [.. _open];
-            }
-        }
-    }
-
-    /// <summary>The number of connections that have a running request and whose client has not stalled.</summary>
-    public int BusyCount
-    {
-        get
-        {
-            lock (_lock)
-            {
-                return _open.Count(static connection => connection.IdleSince is null);
             }
         }
     }
@@ -141,7 +129,7 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
             await tracked.CloseAsync();
             lock (_lock)
             {
-                Remove(tracked);
+                _open.Remove(tracked);
             }
         }
     }
@@ -168,7 +156,7 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
         replaced = null;
         lock (_lock)
         {
-            while (_open.Count >= maxConnections && replaced is null)
+            while (_open.Count >= maxConnections)
             {
                 TrackedConnection? candidate = FindConnectionToClose();
                 if (candidate is null)
@@ -180,15 +168,10 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
                 if (candidate.TryClaimForClosing())
                 {
                     replaced = candidate;
+                    _open.Remove(candidate);
                 }
             }
 
-            if (replaced is not null)
-            {
-                Remove(replaced);
-            }
-
-            connection.Index = _open.Count;
             _open.Add(connection);
             return true;
         }
@@ -214,20 +197,6 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
         foreach (TrackedConnection tracked in OpenConnections)
         {
             tracked.Connection.Abort(new ConnectionAbortedException("the server is stopping"));
-        }
-    }
-
-    // Moves the last connection into the gap, so that no other index changes.
-    private void Remove(TrackedConnection connection)
-    {
-        // A connection that was replaced has already been removed.
-        if (connection.Index >= 0)
-        {
-            TrackedConnection last = _open[^1];
-            last.Index = connection.Index;
-            _open[connection.Index] = last;
-            _open.RemoveAt(_open.Count - 1);
-            connection.Index = -1;
         }
     }
 

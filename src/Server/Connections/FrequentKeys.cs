@@ -46,27 +46,13 @@ internal sealed class FrequentKeys(int capacity)
     /// <summary>Multiplies all weights and reads by a factor. Drops the keys that were not read for long.</summary>
     public void Decay(double factor)
     {
-        for (int i = _items.Count - 1; i >= 0; i--)
+        _items.RemoveAll(item => item.Weight * factor < MinWeight);
+        _indexes.Clear();
+        for (int i = 0; i < _items.Count; i++)
         {
             Item item = _items[i];
             _items[i] = item with { Weight = item.Weight * factor, Reads = item.Reads * factor };
-            if (_items[i].Weight < MinWeight)
-            {
-                RemoveAt(i);
-            }
-        }
-    }
-
-    // Moves the last item into the gap, so that no other index changes.
-    private void RemoveAt(int index)
-    {
-        Item last = _items[^1];
-        _indexes.Remove(_items[index].Key);
-        _items.RemoveAt(_items.Count - 1);
-        if (index < _items.Count)
-        {
-            _items[index] = last;
-            _indexes[last.Key] = index;
+            _indexes.Add(item.Key, i);
         }
     }
 

@@ -21,11 +21,6 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     /// </summary>
     public long LastEndedAt => Volatile.Read(ref _lastEndedAt);
 
-    /// <summary>
-    /// The index in the list of <see cref="ConnectionLimit"/>, or -1. Guarded by the lock of that class.
-    /// </summary>
-    public int Index { get; set; } = -1;
-
     /// <summary>Tracks whether the client reads its responses and sends its bodies.</summary>
     public ClientProgress Progress { get; } = new(time, connection.Abort);
 

@@ -1,3 +1,4 @@
+using System.Buffers.Text;
 using System.Text;
 using System.Text.Unicode;
 using Diststore.Core.Model.Entries;
@@ -22,16 +23,17 @@ internal static class PercentDecoder
             byte value = text[readIndex];
             if (value == '%')
             {
-                if (
-                    readIndex + 2 >= text.Length
-                    || !char.IsAsciiHexDigit((char)text[readIndex + 1])
-                    || !char.IsAsciiHexDigit((char)text[readIndex + 2])
-                )
+                if (readIndex + 2 >= text.Length)
                 {
                     return -1;
                 }
 
-                value = (byte)((HexValue(text[readIndex + 1]) << 4) | HexValue(text[readIndex + 2]));
+                // TryParse also succeeds if only the first character is a hex digit.
+                if (!Utf8Parser.TryParse(text.Slice(readIndex + 1, 2), out value, out int digits, 'X') || digits != 2)
+                {
+                    return -1;
+                }
+
                 readIndex += 2;
             }
             else if (value == '+' && plusIsSpace)
@@ -69,14 +71,8 @@ internal static class PercentDecoder
             return false;
         }
 
-        if (IsLiteral(text, plusIsSpace))
+        if (text.Length <= KeyRules.MaxBytes && IsLiteral(text, plusIsSpace))
         {
-            if (text.Length > KeyRules.MaxBytes)
-            {
-                problem = TooLong(partName);
-                return false;
-            }
-
             value = new string(text);
             problem = null;
             return true;
@@ -103,8 +99,7 @@ internal static class PercentDecoder
         return true;
     }
 
-    // Returns true if the text needs no decoding and is ASCII without NUL. The caller then has to check only the
-    // length.
+    // Returns true if the text needs no decoding and is ASCII without NUL.
     private static bool IsLiteral(ReadOnlySpan<char> text, bool plusIsSpace)
     {
         bool hasEncodedSpace = plusIsSpace && text.Contains('+');
@@ -127,12 +122,4 @@ internal static class PercentDecoder
     }
 
     private static string TooLong(string partName) => $"{partName} is longer than {KeyRules.MaxBytes} bytes of UTF-8";
-
-    private static int HexValue(byte digit) =>
-        digit switch
-        {
-            >= (byte)'a' => digit - 'a' + 10,
-            >= (byte)'A' => digit - 'A' + 10,
-            _ => digit - '0',
-        };
 }

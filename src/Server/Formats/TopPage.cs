@@ -14,7 +14,7 @@ internal sealed class TopPage
     /// <summary>The seed for the hashes of fields; 0 if the tree has none.</summary>
     public long Seed { get; set; }
 
-    /// <summary>The value that the tree was read from or saved as; null if the tree has changed since then.</summary>
+    /// <summary>The value for which a cache of parsed trees may return this tree; null for none.</summary>
     public byte[]? StoredAs { get; set; }
 
     /// <exception cref="FormatException">The bytes are malformed.</exception>

@@ -234,7 +234,7 @@ public abstract record CommonSettings
                 + "or Diststore:Security:AllowInsecure=true";
         }
 
-        if (Http.AllowedHosts is { } hosts && !ServerOptions.TryParseHosts(hosts.ToString(), out _))
+        if (Http.AllowedHosts is { } hosts && !ServerOptions.AreValidHosts(hosts.ToString()))
         {
             yield return "Http:AllowedHosts takes hosts without a port, separated by commas, or * for any";
         }
@@ -339,10 +339,11 @@ public abstract record CommonSettings
                 SettingFile? authorities = Https.ClientCaFile is { } path
                     ? new SettingFile("Https:ClientCaFile", path)
                     : null;
-                Certificate = CertificateFiles.Open(
+                Certificate = new CertificateFiles(
                     new SettingFile("Https:CertificateFile", certificate),
                     new SettingFile("Https:KeyFile", key),
-                    authorities
+                    authorities,
+                    TimeProvider.System
                 );
             }
         }

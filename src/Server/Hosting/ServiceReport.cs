@@ -51,14 +51,8 @@ public sealed class ServiceReport(
     /// <param name="isAlive">
     /// Completes only while the process makes progress. Returns false if the process cannot continue.
     /// </param>
-    /// <param name="time">The clock.</param>
     /// <param name="stop">Cancelled when the shutdown begins.</param>
-    public static Task RunAsync(
-        Func<ServiceState> state,
-        Func<Task<bool>> isAlive,
-        TimeProvider time,
-        CancellationToken stop
-    )
+    public static Task RunAsync(Func<ServiceState> state, Func<Task<bool>> isAlive, CancellationToken stop)
     {
         var notifier = new SystemdNotifier();
         if (!notifier.IsEnabled)
@@ -66,7 +60,7 @@ public sealed class ServiceReport(
             return Task.CompletedTask;
         }
 
-        return new ServiceReport(notifier, state, isAlive, time).RunAsync(ReadWatchdogTimeout(), stop);
+        return new ServiceReport(notifier, state, isAlive, TimeProvider.System).RunAsync(ReadWatchdogTimeout(), stop);
     }
 
     internal async Task RunAsync(TimeSpan watchdogTimeout, CancellationToken stop)

@@ -66,9 +66,9 @@ public static class DiststoreHttp
             sockets.UnsafePreferInlineScheduling = true;
         });
         services.TryAddSingleton(TimeProvider.System);
-        services.AddSingleton(static provider => new MemoryLimiter(Options(provider).MaxBytesInFlight, Time(provider)));
-        services.AddSingleton(static provider => new ConnectionLimit(
-            Options(provider).MaxConnections,
+        services.AddSingleton(provider => new MemoryLimiter(options.MaxBytesInFlight, Time(provider)));
+        services.AddSingleton(provider => new ConnectionLimit(
+            options.MaxConnections,
             Time(provider),
             provider.GetRequiredService<ILogger<ConnectionLimit>>()
         ));
@@ -112,7 +112,7 @@ public static class DiststoreHttp
                 // This category would log each health probe while the node is not ready. The node logs the reason once.
                 .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None)
         );
-        services.AddTelemetry(static provider => Options(provider).Name);
+        services.AddTelemetry(options.Name);
         return services;
     }
 
@@ -195,13 +195,7 @@ public static class DiststoreHttp
         Task RefuseAsync(HttpContext context)
         {
             string type = context.Request.IsRead() ? ProblemType.ReadUnavailable : ProblemType.NothingDone;
-            var problem = new ApiProblem(
-                StatusCodes.Status503ServiceUnavailable,
-                type,
-                reason(),
-                Node: node,
-                ClosesConnection: true
-            );
+            ApiProblem problem = ApiProblem.Unavailable(type, reason(), node) with { ClosesConnection = true };
             return Problems.WriteAsync(context, problem);
         }
     }

@@ -30,8 +30,8 @@ public static class Telemetry
 
     /// <summary>Adds the metrics and the exporters.</summary>
     /// <param name="services">The services of the host.</param>
-    /// <param name="processName">Returns the name of the node or gateway.</param>
-    internal static void AddTelemetry(this IServiceCollection services, Func<IServiceProvider, string> processName)
+    /// <param name="processName">The name of the node or gateway.</param>
+    internal static void AddTelemetry(this IServiceCollection services, string processName)
     {
         OpenTelemetryBuilder telemetry = services
             .AddOpenTelemetry()
@@ -44,17 +44,9 @@ public static class Telemetry
             return;
         }
 
-        services.ConfigureOpenTelemetryTracerProvider(
-            (provider, traces) => traces.ConfigureResource(resource => Describe(resource, processName(provider)))
-        );
-        services.ConfigureOpenTelemetryMeterProvider(
-            (provider, metrics) => metrics.ConfigureResource(resource => Describe(resource, processName(provider)))
-        );
-        services.ConfigureOpenTelemetryLoggerProvider(
-            (provider, logs) => logs.ConfigureResource(resource => Describe(resource, processName(provider)))
-        );
         services.Configure<OpenTelemetryLoggerOptions>(static logs => logs.IncludeFormattedMessage = true);
         telemetry
+            .ConfigureResource(resource => Describe(resource, processName))
             .WithTracing(static traces =>
             {
                 traces

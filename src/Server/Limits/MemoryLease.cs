@@ -5,12 +5,11 @@ namespace Diststore.Server.Limits;
 /// all of its memory. A lease also measures how fast its client sends or reads, in <i>windows</i> of time, so that the
 /// limiter can disconnect a slow client when memory is scarce. Not thread-safe.
 /// </summary>
-internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long openedAt) : IDisposable
+internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use) : IDisposable
 {
     private CancellationTokenSource? _tooSlow;
-    private bool _isDisposed;
     private long _transferredBytes; // written by the user of the lease, read by the limiter's timer
-    private long _windowStart = openedAt; // guarded by the limiter's lock
+    private long _windowStart; // guarded by the limiter's lock
     private long _transferredBeforeWindow; // guarded by the limiter's lock
 
     /// <summary>The purpose of the memory. Guarded by the limiter's lock.</summary>
@@ -18,9 +17,6 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
 
     /// <summary>The reserved bytes. Guarded by the limiter's lock.</summary>
     internal long HeldBytes { get; set; }
-
-    /// <summary>True if the limiter has cancelled the transfer, because the client was too slow.</summary>
-    public bool WasTooSlow => _tooSlow?.IsCancellationRequested == true;
 
     /// <summary>Adds <paramref name="bytes"/> to the reservation. Returns false if they do not fit.</summary>
     public bool TryAcquire(long bytes) => memory.TryAcquire(this, bytes);
@@ -98,14 +94,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     }
 
     /// <inheritdoc/>
-    public void Dispose()
-    {
-        if (!_isDisposed)
-        {
-            _isDisposed = true;
-            memory.EndLease(this);
-        }
-    }
+    public void Dispose() => memory.EndLease(this);
 
     /// <summary>Starts to measure the rate. Called under the limiter's lock.</summary>
     internal void BeginWindow(long now)
@@ -134,8 +123,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
             return true;
         }
 
-        _windowStart = now;
-        _transferredBeforeWindow = transferred;
+        BeginWindow(now);
         return false;
     }
 

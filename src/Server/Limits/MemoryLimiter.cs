@@ -104,7 +104,7 @@ internal sealed class MemoryLimiter : IDisposable
     private long ThreeQuartersOfLimit => MaxBytes - (MaxBytes / 4);
 
     /// <summary>Creates an empty lease.</summary>
-    public MemoryLease Open(MemoryUse use) => new(this, use, Time.GetTimestamp());
+    public MemoryLease Open(MemoryUse use) => new(this, use);
 
     /// <summary>Creates an empty lease for a request's body, whose length can be unknown.</summary>
     public MemoryLease OpenForBody(long? length) =>
@@ -139,12 +139,11 @@ internal sealed class MemoryLimiter : IDisposable
                 throw new InvalidOperationException("A lease that holds memory cannot wait for more.");
             }
 
-            if (TryReserve(lease, bytes))
+            if (TryAcquire(lease, bytes))
             {
                 return ValueTask.FromResult(true);
             }
 
-            _lastRejectedAt = Time.GetTimestamp();
             if (!CouldEverFit(lease.Use, bytes) || _waiting.Count == MaxWaiting)
             {
                 return ValueTask.FromResult(false);
@@ -160,13 +159,17 @@ internal sealed class MemoryLimiter : IDisposable
     /// <summary>Releases some of a lease's bytes, and gives the memory to waiting leases.</summary>
     internal void Release(MemoryLease lease, long bytes)
     {
-        List<Waiter>? served;
         lock (_lock)
         {
-            served = ReleaseUnderLock(lease, bytes);
+            Debug.Assert(bytes <= lease.HeldBytes, "A lease releases more than it holds.");
+            lease.HeldBytes -= bytes;
+            _reservedByUse[(int)lease.Use] -= bytes;
+            while (_waiting.First?.Value is { } first && TryReserve(first.Lease, first.Bytes))
+            {
+                _waiting.RemoveFirst();
+                first.Served.SetResult(); // the waiter continues on another thread, not under this lock
+            }
         }
-
-        served?.ForEach(static waiter => waiter.Served.SetResult());
     }
 
     /// <summary>
@@ -174,14 +177,11 @@ internal sealed class MemoryLimiter : IDisposable
     /// </summary>
     internal void EndLease(MemoryLease lease)
     {
-        List<Waiter>? served;
         lock (_lock)
         {
             _leasesWithMinimumRate.Remove(lease);
-            served = ReleaseUnderLock(lease, lease.HeldBytes);
+            Release(lease, lease.HeldBytes);
         }
-
-        served?.ForEach(static waiter => waiter.Served.SetResult());
     }
 
     /// <summary>Starts or stops the enforcement of the minimum rate.</summary>
@@ -205,25 +205,6 @@ internal sealed class MemoryLimiter : IDisposable
         }
     }
 
-    // Releases the bytes, and reserves memory for the waiters that fit now. Returns these waiters, or null if there are
-    // none. The caller wakes them after it has left the lock.
-    private List<Waiter>? ReleaseUnderLock(MemoryLease lease, long bytes)
-    {
-        Debug.Assert(bytes <= lease.HeldBytes, "A lease releases more than it holds.");
-        lease.HeldBytes -= bytes;
-        _reservedByUse[(int)lease.Use] -= bytes;
-
-        List<Waiter>? served = null;
-        while (_waiting.First?.Value is { } first && TryReserve(first.Lease, first.Bytes))
-        {
-            _waiting.RemoveFirst();
-            served ??= [];
-            served.Add(first);
-        }
-
-        return served;
-    }
-
     private async ValueTask<bool> WaitInQueueAsync(Waiter waiter, CancellationToken cancellationToken)
     {
         try
@@ -238,8 +219,8 @@ internal sealed class MemoryLimiter : IDisposable
                 _waiting.Remove(waiter);
             }
 
-            // ReleaseUnderLock may have reserved the memory for this waiter just before the cancellation. That memory
-            // is released when the caller disposes of the lease.
+            // Release may have reserved the memory for this waiter just before the cancellation. That memory is
+            // released when the caller disposes of the lease.
             throw;
         }
     }
@@ -312,21 +293,13 @@ internal sealed class MemoryLimiter : IDisposable
 
     private void DisconnectSlowClients()
     {
-        List<MemoryLease>? slow = null;
+        List<MemoryLease> slow = [];
         lock (_lock)
         {
             if (IsScarce())
             {
                 long now = Time.GetTimestamp();
-                slow = [];
-                foreach (MemoryLease lease in _leasesWithMinimumRate)
-                {
-                    if (lease.IsSlow(Time, now))
-                    {
-                        slow.Add(lease);
-                    }
-                }
-
+                slow.AddRange(_leasesWithMinimumRate.Where(lease => lease.IsSlow(Time, now)));
                 _leasesWithMinimumRate.ExceptWith(slow);
             }
 
@@ -337,7 +310,7 @@ internal sealed class MemoryLimiter : IDisposable
             }
         }
 
-        slow?.ForEach(static lease => lease.Cancel());
+        slow.ForEach(static lease => lease.Cancel());
     }
 
     private sealed record Waiter(MemoryLease Lease, long Bytes)

@@ -1,5 +1,6 @@
 using System.Net;
 using Diststore.Server.Limits;
+using Diststore.Server.Redis.Sessions;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Redis;
@@ -8,14 +9,14 @@ namespace Diststore.Server.Redis;
 /// Logs why clients are disconnected, each reason at most once a minute. Otherwise clients could fill the log.
 /// Thread-safe.
 /// </summary>
-internal sealed partial class DisconnectLog(TimeProvider time, ILogger<DisconnectLog> logger)
+internal sealed partial class DisconnectLog(Backend backend, ILogger<DisconnectLog> logger)
 {
     private static readonly TimeSpan LogPeriod = TimeSpan.FromMinutes(1);
 
     // Each RefusalLimit admits one log line per period and address. All clients are passed as IPAddress.None, so they
     // share that one line.
-    private readonly RefusalLimit _setupLines = new(time, LogPeriod);
-    private readonly RefusalLimit _pipelineLines = new(time, LogPeriod);
+    private readonly RefusalLimit _setupLines = new(backend.Cluster.Time, LogPeriod);
+    private readonly RefusalLimit _pipelineLines = new(backend.Cluster.Time, LogPeriod);
 
     /// <summary>Logs that a setup command, such as SUBSCRIBE, CLIENT TRACKING or SCRIPT LOAD, has failed.</summary>
     public void OnSetupFailed(string client, string error)

@@ -73,10 +73,7 @@ public static class RedisServer
             MaxConnections = services.GetRequiredService<ServerOptions>().MaxConnections,
             CountCommands = services.GetRequiredService<RedisInstruments>().CountCommands,
         });
-        builder.Services.TryAddSingleton(static services => new DisconnectLog(
-            services.GetRequiredService<Backend>().Cluster.Time,
-            services.GetRequiredService<ILogger<DisconnectLog>>()
-        ));
+        builder.Services.TryAddSingleton<DisconnectLog>();
         builder.Services.TryAddSingleton<RedisInstruments>();
         builder.Services.TryAddSingleton<RedisServices>();
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(port.Endpoint, listen => Configure(listen, port)));
@@ -110,7 +107,9 @@ public static class RedisServer
                 }
                 else if (port.RequiresTls)
                 {
-                    await RefuseWithoutTlsAsync(connection);
+                    await connection.Transport.Output.WriteAsync(
+                        RespWriter.ErrorOf("ERR this port requires TLS, because Http:Enabled is false")
+                    );
                 }
                 else
                 {
@@ -158,11 +157,6 @@ public static class RedisServer
             return false; // the client has gone; the next read fails too, and ends the connection
         }
     }
-
-    private static async Task RefuseWithoutTlsAsync(ConnectionContext connection) =>
-        await connection.Transport.Output.WriteAsync(
-            RespWriter.ErrorOf("ERR this port requires TLS, because Http:Enabled is false")
-        );
 }
 
 /// <summary>The services that all connections of a host share.</summary>
@@ -181,9 +175,12 @@ internal sealed record RedisServices(
 /// <summary>The metrics of the Redis protocol. Thread-safe.</summary>
 internal sealed class RedisInstruments
 {
-    private readonly Dictionary<string, OutcomeCounts> _counts = CommandTable.All.ToDictionary(
+    private static readonly string[] Outcomes = ["ok", "error"];
+
+    // For each command, a count for each of the Outcomes. Interlocked.
+    private readonly Dictionary<string, long[]> _counts = CommandTable.All.ToDictionary(
         static command => command.Name,
-        static _ => new OutcomeCounts()
+        static _ => new long[Outcomes.Length]
     );
 
     public RedisInstruments(IMeterFactory meters, ServerOptions options)
@@ -198,41 +195,23 @@ internal sealed class RedisInstruments
         );
     }
 
-    public void OnCommand(CommandInfo info, bool isError)
-    {
-        OutcomeCounts counts = _counts[info.Name];
-        if (isError)
-        {
-            Interlocked.Increment(ref counts.Errors);
-        }
-        else
-        {
-            Interlocked.Increment(ref counts.Successes);
-        }
-    }
+    public void OnCommand(CommandInfo info, bool isError) =>
+        Interlocked.Increment(ref _counts[info.Name][isError ? 1 : 0]);
 
-    public long CountCommands() => _counts.Values.Sum(static counts => counts.Successes + counts.Errors);
+    public long CountCommands() => _counts.Values.Sum(static counts => counts.Sum());
 
     // Leaves out the counts that are zero.
     private IEnumerable<Measurement<long>> MeasureCommands(KeyValuePair<string, object?> node)
     {
-        foreach ((string name, OutcomeCounts counts) in _counts)
+        foreach ((string name, long[] counts) in _counts)
         {
-            if (counts.Successes > 0)
+            foreach ((long count, string outcome) in counts.Zip(Outcomes))
             {
-                yield return new Measurement<long>(counts.Successes, node, new("command", name), new("outcome", "ok"));
-            }
-
-            if (counts.Errors > 0)
-            {
-                yield return new Measurement<long>(counts.Errors, node, new("command", name), new("outcome", "error"));
+                if (count > 0)
+                {
+                    yield return new Measurement<long>(count, node, new("command", name), new("outcome", outcome));
+                }
             }
         }
-    }
-
-    private sealed class OutcomeCounts
-    {
-        public long Successes; // interlocked
-        public long Errors; // interlocked
     }
 }

@@ -116,11 +116,10 @@ public sealed class ServerOptions
         return IPAddress.IsLoopback(listening) ? [Localhost, node] : [AnyHost];
     }
 
-    /// <summary>Parses up to 64 names or addresses, separated by commas, or <see cref="AnyHost"/>.</summary>
-    public static bool TryParseHosts(string text, out IReadOnlyList<string> hosts)
+    /// <summary>Accepts up to 64 names or addresses, separated by commas, or <see cref="AnyHost"/>.</summary>
+    public static bool AreValidHosts(string text)
     {
         string[] parts = text.Split(',', StringSplitOptions.TrimEntries);
-        hosts = parts;
         if (parts is [AnyHost])
         {
             return true;

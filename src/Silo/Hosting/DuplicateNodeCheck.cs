@@ -19,7 +19,7 @@ internal sealed class DuplicateNodeCheck(
     ClusterMembers members,
     ILocalSiloDetails local,
     Node node,
-    HostedNodeSettings settings,
+    SiloSettings settings,
     TimeProvider time
 )
 {

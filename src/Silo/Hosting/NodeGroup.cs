@@ -19,23 +19,21 @@ internal sealed class NodeGroup : IAsyncDisposable
     /// </summary>
     public NodeGroup(StartupOptions options, NodeLogs logs, Clustering clustering, ConsoleLog console)
     {
-        TimeProvider time = TimeProvider.System;
         var nodes = new List<NodeSupervisor>();
         try
         {
             foreach ((int nodeIndex, SiloSettings settings) in options.Nodes.Index())
             {
                 (ILoggerFactory loggers, EventLog events) = logs[nodeIndex];
-                NodeStore store = OpenStore(settings, time, loggers, events);
+                NodeStore store = OpenStore(settings, loggers, events);
                 var supervisor = new NodeSupervisor(
                     settings,
                     store,
                     events,
                     clustering,
-                    options.Configuration,
-                    console,
+                    new NodeHostFactory(settings, options.Configuration, console),
                     loggers.CreateLogger<NodeSupervisor>(),
-                    time
+                    TimeProvider.System
                 );
                 nodes.Add(supervisor);
             }
@@ -102,16 +100,11 @@ internal sealed class NodeGroup : IAsyncDisposable
         await firstEnded; // throws if a node has failed permanently
     }
 
-    private static NodeStore OpenStore(
-        SiloSettings settings,
-        TimeProvider time,
-        ILoggerFactory loggers,
-        EventLog events
-    )
+    private static NodeStore OpenStore(SiloSettings settings, ILoggerFactory loggers, EventLog events)
     {
         try
         {
-            return NodeStore.Open(settings.ToHostedSettings(), time, loggers, events.Recorder);
+            return new NodeStore(settings, loggers, events.Recorder);
         }
         catch (StoreOpenException exception)
         {

@@ -18,7 +18,7 @@ using Orleans.Configuration;
 namespace Diststore.Silo.Hosting;
 
 /// <summary>Builds the host of one node: its silo, its sockets and its HTTP API.</summary>
-internal static class NodeHostFactory
+internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration configuration, ConsoleLog console)
 {
     // The time limit of an orderly stop, in which the node finishes its HTTP requests, hands over its roles, and leaves
     // the membership.
@@ -34,24 +34,21 @@ internal static class NodeHostFactory
     /// Builds the host of the node, without starting it. When the host starts, it stops <paramref name="outageServer"/>
     /// and then takes over the HTTP port.
     /// </summary>
-    public static async Task<WebApplication> BuildAsync(
-        SiloSettings settings,
+    public async Task<WebApplication> BuildAsync(
         IStore store,
         EventLog events,
         Clustering clustering,
-        IConfiguration configuration,
-        ConsoleLog console,
         SiloFault fault,
         OutageServer outageServer
     )
     {
         // Hosted services start in the order in which they are added below, and stop in reverse. Kestrel starts last
         // and stops first.
-        WebApplicationBuilder builder = CreateBuilder(configuration, console);
+        WebApplicationBuilder builder = CreateBuilder();
         builder.Services.AddSingleton(events);
-        builder.UseOrleans(silo => AddSilo(silo, settings, store, clustering, fault));
-        AddNode(builder.Services, settings);
-        AddHttp(builder, settings);
+        builder.UseOrleans(silo => AddSilo(silo, store, clustering, fault));
+        AddNode(builder.Services);
+        AddHttp(builder);
         settings.ListenForRedis(builder, static services => services.GetRequiredService<Node>());
         builder.Services.AddHostedService(_ => new PortHandover(outageServer));
 
@@ -80,22 +77,17 @@ internal static class NodeHostFactory
     }
 
     /// <summary>Builds a host that only answers HTTP requests, while the node itself is down.</summary>
-    public static WebApplication BuildOutageHost(
-        SiloSettings settings,
-        IConfiguration configuration,
-        ConsoleLog console,
-        Func<string> reason
-    )
+    public WebApplication BuildOutageHost(Func<string> reason)
     {
-        WebApplicationBuilder builder = CreateBuilder(configuration, console);
-        AddHttp(builder, settings);
+        WebApplicationBuilder builder = CreateBuilder();
+        AddHttp(builder);
         builder.Services.AddSingleton<IMeterFactory, UnexportedMeters>();
         WebApplication app = builder.Build();
         app.UseOutage(settings.Node.Name, reason);
         return app;
     }
 
-    private static WebApplicationBuilder CreateBuilder(IConfiguration configuration, ConsoleLog console)
+    private WebApplicationBuilder CreateBuilder()
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
             new WebApplicationOptions { ApplicationName = "Diststore.Silo" }
@@ -113,13 +105,7 @@ internal static class NodeHostFactory
         services.Configure<HostOptions>(static options => options.ShutdownTimeout = ShutdownTimeout);
     }
 
-    private static void AddSilo(
-        ISiloBuilder silo,
-        SiloSettings settings,
-        IStore store,
-        Clustering clustering,
-        SiloFault fault
-    )
+    private void AddSilo(ISiloBuilder silo, IStore store, Clustering clustering, SiloFault fault)
     {
         silo.Configure<SiloOptions>(options => options.SiloName = settings.Node.Name);
         silo.Configure<ClusterOptions>(options =>
@@ -139,7 +125,7 @@ internal static class NodeHostFactory
         if (settings.HasClusterKey)
         {
             PeerIdentity identity = ClusterKey.IdentityOf(settings.ClusterKeys[0], PeerRole.Node, settings.Node.Name);
-            GuardPorts(silo.Services, settings, identity);
+            GuardPorts(silo.Services, identity);
         }
 
         NodeSettings nodeSettings = settings.ToNodeSettings() with
@@ -165,7 +151,7 @@ internal static class NodeHostFactory
     }
 
     // Requires the handshake with the cluster key on all connections of the silo, to and from silos and gateways.
-    private static void GuardPorts(IServiceCollection services, SiloSettings settings, PeerIdentity identity)
+    private void GuardPorts(IServiceCollection services, PeerIdentity identity)
     {
         settings.AddConnectionGuard(services);
         services.AddOptions<SiloConnectionOptions>().Configure<ConnectionGuard>(RequireHandshake);
@@ -184,9 +170,9 @@ internal static class NodeHostFactory
         }
     }
 
-    private static void AddNode(IServiceCollection services, SiloSettings settings)
+    private void AddNode(IServiceCollection services)
     {
-        services.AddSingleton(settings.ToHostedSettings());
+        services.AddSingleton(settings);
         services.AddSingleton<IDiststore>(static provider => provider.GetRequiredService<Node>());
         services.AddSingleton<INodeAccess>(static provider => provider.GetRequiredService<Node>());
         services.AddSingleton<DatagramSockets>();
@@ -196,7 +182,7 @@ internal static class NodeHostFactory
         services.AddHostedService<MulticastResponder>();
     }
 
-    private static void AddHttp(WebApplicationBuilder builder, SiloSettings settings)
+    private void AddHttp(WebApplicationBuilder builder)
     {
         builder.WebHost.UseKestrelCore();
         settings.Listen(builder);

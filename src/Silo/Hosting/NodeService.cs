@@ -16,7 +16,7 @@ internal sealed partial class NodeService(
     Node node,
     DatagramSockets sockets,
     DuplicateNodeCheck duplicateCheck,
-    HostedNodeSettings settings,
+    SiloSettings settings,
     NodeFailureHandler onFailed,
     EventRecorder events,
     ILogger<NodeService> logger
@@ -35,7 +35,7 @@ internal sealed partial class NodeService(
             LogRefused(node.Name, problem);
             events.JoinRefused(problem);
             throw new JoinRefusedException(
-                $"{node.Name} cannot join the cluster '{settings.ClusterId}': {problem}. "
+                $"{node.Name} cannot join the cluster '{settings.Cluster.Id}': {problem}. "
                     + "Either this node or the cluster may have the newer data, so first copy this node's directory "
                     + "and run 'diststore backup'. If the data of this node does not count, run "
                     + "'diststore restore --empty' here, and the node joins. If it counts and that of the cluster "
@@ -68,6 +68,6 @@ internal sealed partial class NodeService(
         }
     }
 
-    [LoggerMessage(EventId = 3020, Level = LogLevel.Warning, Message = "{Node} may not join the cluster: {Reason}")]
+    [LoggerMessage(3020, LogLevel.Warning, "{Node} may not join the cluster: {Reason}")]
     private partial void LogRefused(string node, string reason);
 }

@@ -15,19 +15,19 @@ internal sealed partial class NodeStore : IAsyncDisposable
 {
     private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(15);
 
-    private readonly HostedNodeSettings _settings;
-    private readonly TimeProvider _time;
-    private readonly ILogger<RocksStore> _storeLogger;
+    private readonly string _node;
+    private readonly RocksStoreOptions _options;
     private readonly ILogger<NodeStore> _logger;
     private readonly EventRecorder _events;
     private bool _isClosed; // the store in Current is closed or closing, and has not been replaced yet
 
-    private NodeStore(HostedNodeSettings settings, TimeProvider time, ILoggerFactory loggers, EventRecorder events)
+    /// <summary>Opens the store. If the disk is full, <see cref="ReopenIfNeededAsync"/> can open it later.</summary>
+    /// <exception cref="StoreOpenException">The store cannot be opened. Nothing was overwritten.</exception>
+    public NodeStore(SiloSettings settings, ILoggerFactory loggers, EventRecorder events)
     {
-        _settings = settings;
-        _time = time;
+        _node = settings.Node.Name;
+        _options = settings.ToStoreOptions() with { Logger = loggers.CreateLogger<RocksStore>(), Events = events };
         _events = events;
-        _storeLogger = loggers.CreateLogger<RocksStore>();
         _logger = loggers.CreateLogger<NodeStore>();
         try
         {
@@ -43,35 +43,9 @@ internal sealed partial class NodeStore : IAsyncDisposable
     public RocksStore? Current { get; private set; }
 
     /// <summary>
-    /// The error message if <see cref="Open"/> could not open the store because the disk was full; otherwise null.
+    /// The error message if the constructor could not open the store because the disk was full; otherwise null.
     /// </summary>
     public string? DiskFullReason { get; }
-
-    /// <summary>Opens the store. If the disk is full, <see cref="ReopenIfNeededAsync"/> can open it later.</summary>
-    /// <exception cref="StoreOpenException">The store cannot be opened. Nothing was overwritten.</exception>
-    public static NodeStore Open(
-        HostedNodeSettings settings,
-        TimeProvider time,
-        ILoggerFactory loggers,
-        EventRecorder events
-    ) => new(settings, time, loggers, events);
-
-    public static RocksStoreOptions OptionsOf(
-        HostedNodeSettings settings,
-        TimeProvider time,
-        ILogger<RocksStore>? logger
-    )
-    {
-        var options = new RocksStoreOptions
-        {
-            Path = settings.DataPath,
-            ClusterId = settings.ClusterId,
-            TimeProvider = time,
-            NodeName = settings.Name,
-            CacheBytes = settings.DataCacheBytes,
-        };
-        return logger is null ? options : options with { Logger = logger };
-    }
 
     /// <summary>
     /// Reopens the store if it has failed or has to be quarantined. Call it before the host starts again.
@@ -90,7 +64,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
         if (_isClosed || hasFailed || store.IsMarkedForQuarantine)
         {
             _isClosed = true;
-            await store.DisposeAsync().AsTask().WaitAsync(CloseTimeout, _time);
+            await store.DisposeAsync().AsTask().WaitAsync(CloseTimeout);
             Current = OpenStore();
             _isClosed = false;
         }
@@ -100,29 +74,28 @@ internal sealed partial class NodeStore : IAsyncDisposable
 
     private RocksStore OpenStore()
     {
-        RocksStoreOptions options = OptionsOf(_settings, _time, _storeLogger) with { Events = _events };
-        using var quarantine = new Quarantine(options);
+        using var quarantine = new Quarantine(_options);
         try
         {
-            return OpenAndCopyLocalOnlyEntries(options, quarantine);
+            return OpenAndCopyLocalOnlyEntries(quarantine);
         }
         catch (StoreOpenException exception)
             when (exception.Problem == StoreOpenProblem.DiskFull && quarantine.All is { Count: > 0 } stores)
         {
             long mebibytes = stores.Sum(static store => store.Bytes) / (1024 * 1024);
             string size = mebibytes.ToString("N0", CultureInfo.InvariantCulture);
-            string hint = $"the stores that {_settings.Name} has quarantined in {quarantine.Path} occupy {size} MiB";
+            string hint = $"the stores that {_node} has quarantined in {quarantine.Path} occupy {size} MiB";
             throw new StoreOpenException(exception.Problem, $"{exception.Message}; {hint}", exception);
         }
     }
 
     // Opens the store, and copies the local-only entries of quarantined stores into it.
-    private RocksStore OpenAndCopyLocalOnlyEntries(RocksStoreOptions options, Quarantine quarantine)
+    private RocksStore OpenAndCopyLocalOnlyEntries(Quarantine quarantine)
     {
         RocksStore? store = null;
         try
         {
-            store = OpenOrQuarantine(options, quarantine);
+            store = OpenOrQuarantine(quarantine);
             CopyLocalOnlyEntries(quarantine, store);
             return store;
         }
@@ -130,7 +103,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
         {
             // Close the store. Otherwise the directory would stay locked, and the next attempt would fail too.
             store?.DisposeAsync().AsTask().GetAwaiter().GetResult();
-            throw StoreOpenException.Of($"{_settings.Name} cannot quarantine a store in {quarantine.Path}", exception);
+            throw StoreOpenException.Of($"{_node} cannot quarantine a store in {quarantine.Path}", exception);
         }
     }
 
@@ -141,7 +114,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
             int entries = quarantine.CopyLocalEntries(store);
             if (entries > 0)
             {
-                LogCopied(_logger, _settings.Name, entries);
+                LogCopied(_node, entries);
             }
         }
         catch (StoreFailedException)
@@ -151,11 +124,11 @@ internal sealed partial class NodeStore : IAsyncDisposable
         }
     }
 
-    private RocksStore OpenOrQuarantine(RocksStoreOptions options, Quarantine quarantine)
+    private RocksStore OpenOrQuarantine(Quarantine quarantine)
     {
         try
         {
-            return RocksStore.Open(options);
+            return RocksStore.Open(_options);
         }
         catch (StoreOpenException exception) when (exception.IsDamaged)
         {
@@ -163,25 +136,25 @@ internal sealed partial class NodeStore : IAsyncDisposable
 
             // RocksStore.Open now moves the marked store into the quarantine, and creates an empty store. The moved
             // store is then the last item of quarantine.All.
-            RocksStore emptyStore = RocksStore.Open(options);
+            RocksStore emptyStore = RocksStore.Open(_options);
             string folder = quarantine.PathOf(quarantine.All[^1]);
-            LogQuarantined(_logger, _settings.Name, folder, exception.Message);
+            LogQuarantined(_node, folder, exception.Message);
             _events.StoreDamaged(exception.Message, folder);
             return emptyStore;
         }
     }
 
     [LoggerMessage(
-        EventId = 3010,
-        Level = LogLevel.Error,
-        Message = "{Node} quarantines its damaged store in {Folder} and goes on with an empty one: {Reason}"
+        3010,
+        LogLevel.Error,
+        "{Node} quarantines its damaged store in {Folder} and goes on with an empty one: {Reason}"
     )]
-    private static partial void LogQuarantined(ILogger logger, string node, string folder, string reason);
+    private partial void LogQuarantined(string node, string folder, string reason);
 
     [LoggerMessage(
-        EventId = 3011,
-        Level = LogLevel.Information,
-        Message = "{Node} has taken {Entries} local-only entries from a quarantined store"
+        3011,
+        LogLevel.Information,
+        "{Node} has taken {Entries} local-only entries from a quarantined store"
     )]
-    private static partial void LogCopied(ILogger logger, string node, int entries);
+    private partial void LogCopied(string node, int entries);
 }

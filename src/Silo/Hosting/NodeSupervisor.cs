@@ -2,7 +2,6 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Nodes;
 using Diststore.Core.Paxos;
 using Diststore.Grains.Events;
-using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Settings;
@@ -35,8 +34,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
     private readonly SiloSettings _settings;
     private readonly Clustering _clustering;
-    private readonly IConfiguration _configuration;
-    private readonly ConsoleLog _console;
+    private readonly NodeHostFactory _hosts;
     private readonly ILogger<NodeSupervisor> _logger;
     private readonly TimeProvider _time;
     private readonly NodeStore _store; // owned; survives restarts of the host
@@ -54,8 +52,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         NodeStore store,
         EventLog events,
         Clustering clustering,
-        IConfiguration configuration,
-        ConsoleLog console,
+        NodeHostFactory hosts,
         ILogger<NodeSupervisor> logger,
         TimeProvider time
     )
@@ -64,12 +61,11 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         _store = store;
         _events = events;
         _clustering = clustering;
-        _configuration = configuration;
-        _console = console;
+        _hosts = hosts;
         _logger = logger;
         _time = time;
         _notRunningReason = $"{settings.Node.Name} is starting";
-        _outageServer = new OutageServer(settings, configuration, console, logger, () => _notRunningReason);
+        _outageServer = new OutageServer(settings, () => hosts.BuildOutageHost(() => _notRunningReason), logger);
     }
 
     /// <summary>The reason why the node is not ready, or <see langword="null"/>. Thread-safe.</summary>
@@ -234,16 +230,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private async Task StartHostAsync(CancellationToken stop)
     {
         await WaitForVotersAsync(stop);
-        _host = await NodeHostFactory.BuildAsync(
-            _settings,
-            _store.Current!,
-            _events,
-            _clustering,
-            _configuration,
-            _console,
-            _fault,
-            _outageServer
-        );
+        _host = await _hosts.BuildAsync(_store.Current!, _events, _clustering, _fault, _outageServer);
 
         // A host also stops by itself if one of its services fails. The callback captures the present value of _fault,
         // so that a late call cannot report to the SiloFault of the next host.
@@ -337,30 +324,22 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private static string RootMessageOf(Exception exception) =>
         exception.GetBaseException().Message.Split('\n')[0].Trim();
 
-    [LoggerMessage(EventId = 3001, Level = LogLevel.Warning, Message = "{Node} cannot go on: {Reason}")]
+    [LoggerMessage(3001, LogLevel.Warning, "{Node} cannot go on: {Reason}")]
     private partial void LogFailed(string node, string reason);
 
     [LoggerMessage(
-        EventId = 3002,
-        Level = LogLevel.Information,
-        Message = "{Node} starts again in {Seconds} s. It tries until it succeeds, at least every {MaxSeconds} s"
+        3002,
+        LogLevel.Information,
+        "{Node} starts again in {Seconds} s. It tries until it succeeds, at least every {MaxSeconds} s"
     )]
     private partial void LogStartingAgain(string node, double seconds, double maxSeconds);
 
-    [LoggerMessage(EventId = 3003, Level = LogLevel.Information, Message = "{Node} has started again")]
+    [LoggerMessage(3003, LogLevel.Information, "{Node} has started again")]
     private partial void LogStarted(string node);
 
-    [LoggerMessage(
-        EventId = 3004,
-        Level = LogLevel.Warning,
-        Message = "{Node} did not stop in an orderly way: {Reason}"
-    )]
+    [LoggerMessage(3004, LogLevel.Warning, "{Node} did not stop in an orderly way: {Reason}")]
     private partial void LogDidNotStop(string node, string reason);
 
-    [LoggerMessage(
-        EventId = 3005,
-        Level = LogLevel.Warning,
-        Message = "{Node} has not joined the cluster yet and keeps trying."
-    )]
+    [LoggerMessage(3005, LogLevel.Warning, "{Node} has not joined the cluster yet and keeps trying.")]
     private partial void LogStillStarting(string node);
 }

@@ -219,7 +219,7 @@ internal static class OfflineOperations
         try
         {
             using FileStream backup = File.OpenRead(file);
-            BackupInfo restored = RocksStore.Restore(backup, OptionsOf(settings));
+            BackupInfo restored = RocksStore.Restore(backup, settings.ToStoreOptions());
             string entries = FormatCount(restored.Entries);
             return $"Restored {entries} entries up to {restored.Applied} from {file} into {settings.DataPath}.";
         }
@@ -237,7 +237,7 @@ internal static class OfflineOperations
     {
         try
         {
-            return RocksStore.StartNewCluster(OptionsOf(settings));
+            return RocksStore.StartNewCluster(settings.ToStoreOptions());
         }
         catch (StoreOpenException exception)
         {
@@ -246,9 +246,6 @@ internal static class OfflineOperations
             );
         }
     }
-
-    private static RocksStoreOptions OptionsOf(SiloSettings settings) =>
-        NodeStore.OptionsOf(settings.ToHostedSettings(), TimeProvider.System, logger: null);
 
     private static string FormatCount(long count) => count.ToString("N0", CultureInfo.InvariantCulture);
 

@@ -1,5 +1,4 @@
 using System.Net.Sockets;
-using Diststore.Server.Hosting;
 using Diststore.Silo.Settings;
 
 namespace Diststore.Silo.Hosting;
@@ -8,13 +7,7 @@ namespace Diststore.Silo.Hosting;
 /// Listens on the node's HTTP port while the node's host is down. Health checks then learn that the process is alive,
 /// and why the node is not ready.
 /// </summary>
-internal sealed partial class OutageServer(
-    SiloSettings settings,
-    IConfiguration configuration,
-    ConsoleLog console,
-    ILogger logger,
-    Func<string> reason
-)
+internal sealed partial class OutageServer(SiloSettings settings, Func<WebApplication> buildHost, ILogger logger)
 {
     private WebApplication? _app;
 
@@ -26,7 +19,7 @@ internal sealed partial class OutageServer(
             return;
         }
 
-        WebApplication app = NodeHostFactory.BuildOutageHost(settings, configuration, console, reason);
+        WebApplication app = buildHost();
         try
         {
             await app.StartAsync();
@@ -56,9 +49,9 @@ internal sealed partial class OutageServer(
     }
 
     [LoggerMessage(
-        EventId = 3006,
-        Level = LogLevel.Warning,
-        Message = "{Node} cannot answer HTTP requests on port {Port} before it runs again: {Reason}"
+        3006,
+        LogLevel.Warning,
+        "{Node} cannot answer HTTP requests on port {Port} before it runs again: {Reason}"
     )]
     private partial void LogNotListening(string node, int port, string reason);
 }

@@ -179,31 +179,19 @@ internal sealed partial class MembershipTableRepair(
     }
 
     [LoggerMessage(
-        EventId = 3101,
-        Level = LogLevel.Warning,
-        Message = "The voters have lost the cluster membership: they have version {Version}, this node knows {Known}. "
+        3101,
+        LogLevel.Warning,
+        "The voters have lost the cluster membership: they have version {Version}, this node knows {Known}. "
             + "The nodes restore it"
     )]
     private partial void LogLost(int version, long known);
 
-    [LoggerMessage(
-        EventId = 3102,
-        Level = LogLevel.Information,
-        Message = "The cluster membership is restored, at version {Version}"
-    )]
+    [LoggerMessage(3102, LogLevel.Information, "The cluster membership is restored, at version {Version}")]
     private partial void LogRestored(int version);
 
-    [LoggerMessage(
-        EventId = 3103,
-        Level = LogLevel.Warning,
-        Message = "Cannot access the cluster membership, trying again: {Reason}"
-    )]
+    [LoggerMessage(3103, LogLevel.Warning, "Cannot access the cluster membership, trying again: {Reason}")]
     private partial void LogUnreadable(string reason);
 
-    [LoggerMessage(
-        EventId = 3104,
-        Level = LogLevel.Information,
-        Message = "The cluster membership is accessible again"
-    )]
+    [LoggerMessage(3104, LogLevel.Information, "The cluster membership is accessible again")]
     private partial void LogReadable();
 }

@@ -4,9 +4,8 @@ using Diststore.Core.Model.Monitoring;
 namespace Diststore.Silo.Multicast;
 
 /// <summary>Counts dropped datagrams and socket errors, tagged with the node's name.</summary>
-internal sealed class DatagramInstruments : IDisposable
+internal sealed class DatagramInstruments
 {
-    private readonly Meter _meter;
     private readonly Counter<long> _dropped;
     private readonly Counter<long> _failed;
     private readonly KeyValuePair<string, object?> _nodeTag;
@@ -14,13 +13,13 @@ internal sealed class DatagramInstruments : IDisposable
     public DatagramInstruments(IMeterFactory meters, string node)
     {
         _nodeTag = NodeMeters.TagOf(node);
-        _meter = meters.CreateFor(node, "Diststore.Datagrams");
-        _dropped = _meter.CreateCounter<long>(
+        Meter meter = meters.CreateFor(node, "Diststore.Datagrams"); // owned by the factory
+        _dropped = meter.CreateCounter<long>(
             "diststore.datagrams.dropped",
             "{datagram}",
             "Datagrams from unknown senders, or too long."
         );
-        _failed = _meter.CreateCounter<long>("diststore.datagrams.failed", "{error}", "Socket errors.");
+        _failed = meter.CreateCounter<long>("diststore.datagrams.failed", "{error}", "Socket errors.");
     }
 
     /// <summary>Counts a received datagram that was dropped, either for its unknown sender or for its length.</summary>
@@ -32,6 +31,4 @@ internal sealed class DatagramInstruments : IDisposable
 
     /// <summary>Counts a socket error while sending or receiving.</summary>
     public void Failed() => _failed.Add(1, _nodeTag);
-
-    public void Dispose() => _meter.Dispose();
 }

@@ -12,7 +12,7 @@ namespace Diststore.Silo.Multicast;
 /// number as the silo, so a receiver can look up the sender's name in the cluster's membership. Datagrams from
 /// endpoints that are not in the membership are dropped.
 /// </summary>
-internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMembers members, IMeterFactory meters)
+internal sealed class DatagramSockets(SiloSettings settings, ClusterMembers members, IMeterFactory meters)
     : IDatagrams,
         IDisposable
 {
@@ -25,7 +25,7 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     private static readonly TimeSpan PauseAfterFailure = TimeSpan.FromMilliseconds(10);
 
     private readonly SocketAddress? _groupAddress = settings.Group?.Serialize();
-    private readonly DatagramInstruments _instruments = new(meters, settings.Name);
+    private readonly DatagramInstruments _instruments = new(meters, settings.Node.Name);
     private Socket? _ownSocket; // set once by Open
     private Socket? _groupSocket; // set once by Open; null without multicast
     private volatile bool _isDisposed;
@@ -33,21 +33,23 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     /// <summary>Binds the sockets. Datagrams that are sent before this call are lost.</summary>
     public void Open()
     {
-        _ownSocket = new Socket(settings.Endpoint.AddressFamily, SocketType.Dgram, ProtocolType.Udp)
+        _ownSocket = new Socket(settings.Address.AddressFamily, SocketType.Dgram, ProtocolType.Udp)
         {
             ReceiveBufferSize = ReceiveBufferBytes,
         };
-        _ownSocket.Bind(settings.Endpoint);
+
+        // The port must be the silo's port, because other nodes identify the sender of a datagram by its endpoint.
+        _ownSocket.Bind(new IPEndPoint(settings.Address, settings.Silo.Port));
         if (settings.Group is not null)
         {
             _ownSocket.SetSocketOption(
                 SocketOptionLevel.IP,
                 SocketOptionName.MulticastInterface,
-                settings.Endpoint.Address.GetAddressBytes()
+                settings.Address.GetAddressBytes()
             );
             _ownSocket.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastTimeToLive, MulticastHops);
             _ownSocket.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastLoopback, true);
-            _groupSocket = OpenGroupSocket(settings.Group, settings.Endpoint.Address);
+            _groupSocket = OpenGroupSocket(settings.Group, settings.Address);
         }
     }
 
@@ -108,18 +110,8 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     /// </summary>
     public Task ReceiveAsync(DatagramHandler handler, CancellationToken cancellationToken)
     {
-        var receivers = new List<Task>();
-        if (_ownSocket is not null)
-        {
-            receivers.Add(StartReceiving(_ownSocket, handler, cancellationToken));
-        }
-
-        if (_groupSocket is not null)
-        {
-            receivers.Add(StartReceiving(_groupSocket, handler, cancellationToken));
-        }
-
-        return Task.WhenAll(receivers);
+        IEnumerable<Socket> sockets = new[] { _ownSocket, _groupSocket }.OfType<Socket>();
+        return Task.WhenAll(sockets.Select(socket => StartReceiving(socket, handler, cancellationToken)));
     }
 
     public void Dispose()
@@ -127,7 +119,6 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
         _isDisposed = true;
         _ownSocket?.Dispose();
         _groupSocket?.Dispose();
-        _instruments.Dispose();
     }
 
     // Starts a thread that receives from the socket. On cancellation the returned task completes at once. The thread
@@ -136,7 +127,7 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     {
         var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         cancellationToken.UnsafeRegister(_ => ended.TrySetResult(), state: null);
-        var thread = new Thread(Run) { IsBackground = true, Name = $"datagrams {settings.Name}" };
+        var thread = new Thread(Run) { IsBackground = true, Name = $"datagrams {settings.Node.Name}" };
         thread.Start();
         return ended.Task;
 

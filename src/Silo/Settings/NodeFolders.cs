@@ -1,6 +1,5 @@
 using System.Globalization;
 using Diststore.Core.Model.Stores;
-using Diststore.Silo.Hosting;
 using Diststore.Storage;
 using Diststore.Storage.Files;
 
@@ -60,8 +59,7 @@ internal static class NodeFolders
     {
         try
         {
-            RocksStoreOptions options = NodeStore.OptionsOf(node.ToHostedSettings(), TimeProvider.System, logger: null);
-            RocksStore store = RocksStore.Open(options);
+            RocksStore store = RocksStore.Open(node.ToStoreOptions());
             StoreState state = store.State;
             store.DisposeAsync().AsTask().Wait();
             return state;

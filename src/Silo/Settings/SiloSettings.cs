@@ -9,6 +9,7 @@ using Diststore.Server.Redis.Commands;
 using Diststore.Server.Settings;
 using Diststore.Silo.Settings.Sections;
 using Diststore.Silo.Voters;
+using Diststore.Storage;
 
 namespace Diststore.Silo.Settings;
 
@@ -148,15 +149,14 @@ internal sealed record SiloSettings : CommonSettings
             ReplyTimeout = Masters.ReplyTimeout.Value,
         };
 
-    public HostedNodeSettings ToHostedSettings() =>
+    public RocksStoreOptions ToStoreOptions() =>
         new()
         {
-            Node = ToNodeSettings(),
+            Path = DataPath,
             ClusterId = Cluster.Id,
-            DataPath = DataPath,
-            DataCacheBytes = Data.CacheBytes.Bytes,
-            Endpoint = new IPEndPoint(Address, Silo.Port),
-            Group = Group,
+            TimeProvider = TimeProvider.System,
+            NodeName = Node.Name,
+            CacheBytes = Data.CacheBytes.Bytes,
         };
 
     protected override IEnumerable<string> Validate()

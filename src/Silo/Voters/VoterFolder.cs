@@ -46,7 +46,10 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
             }
 
             FileContent[] contents = [.. files.Select(Read)];
-            int newestFileIndex = IsNewer(contents[1].State, than: contents[0].State) ? 1 : 0;
+
+            // Syncs counts how often the voter has written its state to disk. A file without an intact state is older.
+            long[] syncs = [.. contents.Select(static content => content.State?.Syncs ?? -1)];
+            int newestFileIndex = syncs[1] > syncs[0] ? 1 : 0;
             VoterState? saved = contents[newestFileIndex].State;
 
             // If no file has an intact state, the folder is either new or damaged. A file that is longer than the hash
@@ -95,17 +98,6 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
 
     /// <inheritdoc/>
     public void Dispose() => Array.ForEach(_files, static file => file.Dispose());
-
-    private static bool IsNewer(VoterState? state, VoterState? than)
-    {
-        if (state is null)
-        {
-            return false;
-        }
-
-        // Syncs counts how often the voter has written its state to disk.
-        return than is null || state.Syncs > than.Syncs;
-    }
 
     private static FileContent Read(SafeFileHandle file)
     {

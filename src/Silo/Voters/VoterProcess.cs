@@ -25,13 +25,11 @@ public sealed record VoterOptions(
 )
 {
     /// <summary>The entries of <see cref="Listed"/>, each completed to <c>host:port</c>.</summary>
-    public IReadOnlyList<string> Join { get; } = [.. Listed.Select(entry => WithPort(entry, Endpoint))];
+    public IReadOnlyList<string> Join => [.. Listed.Select(WithPort)];
 
     /// <summary>Appends the port of <see cref="Endpoint"/> to a host that has no port.</summary>
-    public string WithPort(string entry) => WithPort(entry, Endpoint);
-
-    private static string WithPort(string entry, IPEndPoint ownEndpoint) =>
-        entry.Contains(':', StringComparison.Ordinal) ? entry : $"{entry}:{ownEndpoint.Port}";
+    public string WithPort(string entry) =>
+        entry.Contains(':', StringComparison.Ordinal) ? entry : $"{entry}:{Endpoint.Port}";
 }
 
 /// <summary>

@@ -24,21 +24,62 @@ internal sealed unsafe class RocksDb : IDisposable
     /// </summary>
     public long Sequence => (long)Native.rocksdb_get_latest_sequence_number(Handle);
 
-    /// <summary>Opens a database for writing. Creates the database and its families if necessary.</summary>
+    /// <summary>
+    /// Opens a database. Creates the database and its families if necessary. If <paramref name="isReadOnly"/> is true,
+    /// changes nothing.
+    /// </summary>
     /// <exception cref="RocksDbException">The database cannot be opened.</exception>
-    public static RocksDb Open(string path, long blockCacheBytes) => Open(path, blockCacheBytes, isReadOnly: false);
+    public static RocksDb Open(string path, long blockCacheBytes, bool isReadOnly = false)
+    {
+        ColumnFamily[] families = Enum.GetValues<ColumnFamily>(); // in the order of their numbers
+        using DatabaseOptions databaseOptions = EngineOptions.Database(blockCacheBytes);
+        DatabaseOptions[] familyOptions = EngineOptions.Families(families, blockCacheBytes);
+        string[] names = EngineOptions.Names;
+        nint[] optionHandles = [.. familyOptions.Select(static options => options.Handle)];
+        nint[] familyHandles = new nint[families.Length]; // the native call below fills this array
+        nint db;
+        nint error = 0;
+        fixed (nint* optionsStart = optionHandles)
+        fixed (nint* familiesStart = familyHandles)
+        {
+            if (isReadOnly)
+            {
+                db = Native.rocksdb_open_for_read_only_column_families(
+                    databaseOptions.Handle,
+                    path,
+                    names.Length,
+                    names,
+                    optionsStart,
+                    familiesStart,
+                    failIfLogExists: 0, // false: the database may have a write-ahead log
+                    ref error
+                );
+            }
+            else
+            {
+                db = Native.rocksdb_open_column_families(
+                    databaseOptions.Handle,
+                    path,
+                    names.Length,
+                    names,
+                    optionsStart,
+                    familiesStart,
+                    ref error
+                );
+            }
+        }
 
-    /// <summary>Opens a database for reading. Changes nothing.</summary>
-    /// <exception cref="RocksDbException">The database cannot be opened.</exception>
-    public static RocksDb OpenReadOnly(string path, long blockCacheBytes) =>
-        Open(path, blockCacheBytes, isReadOnly: true);
+        Array.ForEach(familyOptions, static options => options.Dispose());
+        RocksDbException.ThrowIf(error);
+        return new RocksDb(db, familyHandles);
+    }
 
     /// <summary>Opens a database for reading. Returns <see langword="null"/> if it cannot be opened.</summary>
     public static RocksDb? TryOpenReadOnly(string path, long blockCacheBytes)
     {
         try
         {
-            return OpenReadOnly(path, blockCacheBytes);
+            return Open(path, blockCacheBytes, isReadOnly: true);
         }
         catch (RocksDbException)
         {
@@ -46,9 +87,9 @@ internal sealed unsafe class RocksDb : IDisposable
         }
     }
 
-    /// <summary>Returns the column families that the database in a folder has.</summary>
+    /// <summary>Returns whether the database in a folder has all column families.</summary>
     /// <exception cref="RocksDbException">The database cannot be read.</exception>
-    public static IReadOnlyCollection<ColumnFamily> FamiliesOf(string path)
+    public static bool HasAllFamilies(string path)
     {
         using DatabaseOptions options = EngineOptions.Database();
         nint error = 0;
@@ -61,7 +102,7 @@ internal sealed unsafe class RocksDb : IDisposable
         }
 
         Native.rocksdb_list_column_families_destroy(names, count);
-        return [.. Enum.GetValues<ColumnFamily>().Where(family => found.Contains(EngineOptions.Name(family)))];
+        return found.IsSupersetOf(EngineOptions.Names);
     }
 
     public nint this[ColumnFamily family] => _families[(int)family];
@@ -124,52 +165,6 @@ internal sealed unsafe class RocksDb : IDisposable
 
         Native.rocksdb_close(Handle);
         Handle = 0;
-    }
-
-    // Frees the native options before returning. That is safe, because RocksDB keeps its own copy of the options.
-    private static RocksDb Open(string path, long blockCacheBytes, bool isReadOnly)
-    {
-        ColumnFamily[] families = Enum.GetValues<ColumnFamily>(); // in the order of their numbers
-        using DatabaseOptions databaseOptions = EngineOptions.Database(blockCacheBytes);
-        DatabaseOptions[] familyOptions = EngineOptions.Families(families, blockCacheBytes);
-        string[] names = [.. families.Select(EngineOptions.Name)];
-        nint[] optionHandles = [.. familyOptions.Select(static options => options.Handle)];
-        nint[] familyHandles = new nint[families.Length]; // the native call below fills this array
-        nint db;
-        nint error = 0;
-        fixed (nint* optionsStart = optionHandles)
-        fixed (nint* familiesStart = familyHandles)
-        {
-            if (isReadOnly)
-            {
-                db = Native.rocksdb_open_for_read_only_column_families(
-                    databaseOptions.Handle,
-                    path,
-                    names.Length,
-                    names,
-                    optionsStart,
-                    familiesStart,
-                    failIfLogExists: 0, // false: the database may have a write-ahead log
-                    ref error
-                );
-            }
-            else
-            {
-                db = Native.rocksdb_open_column_families(
-                    databaseOptions.Handle,
-                    path,
-                    names.Length,
-                    names,
-                    optionsStart,
-                    familiesStart,
-                    ref error
-                );
-            }
-        }
-
-        Array.ForEach(familyOptions, static options => options.Dispose());
-        RocksDbException.ThrowIf(error);
-        return new RocksDb(db, familyHandles);
     }
 }
 

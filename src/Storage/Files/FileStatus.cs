@@ -10,7 +10,6 @@ internal readonly partial record struct FileStatus(int User, int Group)
     private const int CurrentDirectory = -100; // AT_FDCWD
     private const int NoFollow = 0x100; // AT_SYMLINK_NOFOLLOW
     private const int BasicFields = 0x7FF; // STATX_BASIC_STATS
-    private const int NotFound = 2; // ENOENT
 
     // The layout of struct statx, see statx(2). It is the same on every architecture.
     private const int StatusBytes = 256;
@@ -21,8 +20,7 @@ internal readonly partial record struct FileStatus(int User, int Group)
     /// Returns the owner and group of a path. For a symbolic link, the result describes the link's target. If
     /// <paramref name="ofLink"/> is true, the result describes the link itself.
     /// </summary>
-    /// <exception cref="FileNotFoundException">The path does not exist.</exception>
-    /// <exception cref="IOException">The status cannot be read.</exception>
+    /// <exception cref="StoreOpenException">The status cannot be read.</exception>
     public static FileStatus Of(string path, bool ofLink = false)
     {
         Span<byte> status = stackalloc byte[StatusBytes];
@@ -30,9 +28,8 @@ internal readonly partial record struct FileStatus(int User, int Group)
         int result = Statx(CurrentDirectory, path, flags, BasicFields, ref MemoryMarshal.GetReference(status));
         if (result != 0)
         {
-            int error = Marshal.GetLastPInvokeError();
-            string problem = $"{path}: {Marshal.GetPInvokeErrorMessage(error)}";
-            throw error == NotFound ? new FileNotFoundException(problem, path) : new IOException(problem);
+            string problem = $"{path}: {Marshal.GetLastPInvokeErrorMessage()}";
+            throw OwnerImpersonation.Unusable(path, $"has an owner that cannot be determined: {problem}");
         }
 
         return new FileStatus(

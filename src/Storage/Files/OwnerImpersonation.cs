@@ -70,7 +70,7 @@ public static partial class OwnerImpersonation
             existing = Path.GetDirectoryName(existing)!;
         }
 
-        FileStatus owner = StatusOf(existing, ofLink: false);
+        FileStatus owner = FileStatus.Of(existing);
         RejectLinksOfOtherUsers(existing, owner.User);
         return owner;
     }
@@ -86,7 +86,7 @@ public static partial class OwnerImpersonation
                 continue;
             }
 
-            int user = StatusOf(part, ofLink: true).User;
+            int user = FileStatus.Of(part, ofLink: true).User;
             if (user != Root && user != owner)
             {
                 throw Unusable(
@@ -137,20 +137,8 @@ public static partial class OwnerImpersonation
         }
     }
 
-    private static StoreOpenException Unusable(string path, string reason) =>
+    internal static StoreOpenException Unusable(string path, string reason) =>
         new(StoreOpenProblem.Unusable, $"the data directory {path} {reason}");
-
-    private static FileStatus StatusOf(string path, bool ofLink)
-    {
-        try
-        {
-            return FileStatus.Of(path, ofLink);
-        }
-        catch (IOException exception)
-        {
-            throw Unusable(path, $"has an owner that cannot be determined: {exception.Message}");
-        }
-    }
 
     [LibraryImport("libc", EntryPoint = "setfsuid")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]

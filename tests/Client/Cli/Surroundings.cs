@@ -38,7 +38,7 @@ internal sealed record Surroundings
             CanPrompt = Typed is not null,
             IsOutputTerminal = IsOutputTerminal,
             IsErrorTerminal = IsOutputTerminal,
-            Variables = Environment,
+            Variables = name => Environment.GetValueOrDefault(name),
         };
         int code = await CommandLine.RunAsync(args, terminal, Interrupt);
         return new CliRun(code, Output.ToArray(), error.ToString());

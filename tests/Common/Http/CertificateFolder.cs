@@ -39,7 +39,7 @@ internal sealed class CertificateFolder : IDisposable
 
     /// <summary>Opens the files. With <paramref name="checksPeers"/>, peers need a certificate of the CA.</summary>
     public CertificateFiles Open(bool checksPeers = false, TimeProvider? time = null) =>
-        CertificateFiles.Open(Certificate, Key, checksPeers ? Authorities : null, time);
+        new(Certificate, Key, checksPeers ? Authorities : null, time ?? TimeProvider.System);
 
     public void Replace(IssuedCertificate issued)
     {

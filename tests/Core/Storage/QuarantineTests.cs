@@ -23,7 +23,7 @@ public sealed class QuarantineTests : IDisposable
         {
             Assert.NotEqual(id, empty.Id);
             Assert.Equal(0, empty.State.Entries);
-            QuarantinedStore kept = Assert.Single(((IQuarantine)empty).All);
+            QuarantinedStore kept = Assert.Single(empty.Quarantine.All);
             Assert.Equal(
                 (QuarantineReason.LostWrites, "a reason", id, state.Applied, 1L),
                 (kept.Reason, kept.Text, kept.StoreId, kept.Applied, kept.Keys)
@@ -84,7 +84,7 @@ public sealed class QuarantineTests : IDisposable
                 await store.PutLocalOnlyAsync(new Entry($"{i}", new byte[100], "text/plain", LogPosition.Zero));
             }
 
-            ((IQuarantine)store).MarkForQuarantine(QuarantineReason.LostWrites, "a reason");
+            store.Quarantine.MarkForQuarantine(QuarantineReason.LostWrites, "a reason");
         }
 
         await using RocksStore empty = _folder.Open();
@@ -100,12 +100,12 @@ public sealed class QuarantineTests : IDisposable
         await using (RocksStore store = _folder.Open())
         {
             await store.PutLocalOnlyAsync(new Entry("a", [1], null, LogPosition.Zero));
-            ((IQuarantine)store).MarkForQuarantine(QuarantineReason.Damaged, "a reason");
+            store.Quarantine.MarkForQuarantine(QuarantineReason.Damaged, "a reason");
         }
 
         using (RocksDbSharp.RocksDb db = _folder.OpenDatabase())
         {
-            db.Put("b"u8.ToArray(), new byte[] { 1 }, db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Local)));
+            db.Put("b"u8.ToArray(), new byte[] { 1 }, db.Family(ColumnFamily.Local));
         }
 
         await using RocksStore empty = _folder.Open();
@@ -120,7 +120,7 @@ public sealed class QuarantineTests : IDisposable
         QuarantinedStore kept = Assert.Single(Kept.All);
         Directory.Delete(Kept.PathOf(kept), recursive: true); // by an operator at the same time
 
-        ((IQuarantine)store).Delete(kept);
+        store.Quarantine.Delete(kept);
     }
 
     [Fact]
@@ -157,18 +157,18 @@ public sealed class QuarantineTests : IDisposable
         await using (RocksStore store = _folder.Open())
         {
             await store.WriteAsync(("a", "1"), (page, "elements"));
-            ((IQuarantine)store).MarkForQuarantine(QuarantineReason.Damaged, "a reason");
+            store.Quarantine.MarkForQuarantine(QuarantineReason.Damaged, "a reason");
         }
 
         using (RocksDbSharp.RocksDb db = _folder.OpenDatabase())
         {
             byte[] malformed = [1];
-            db.Put(RowFormat.EncodeKey(page), malformed, db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Entries)));
+            db.Put(RowFormat.EncodeKey(page), malformed, db.Family(ColumnFamily.Entries));
         }
 
         await using RocksStore empty = _folder.Open();
         QuarantinedStore damaged = Assert.Single(Kept.All);
-        (RepairAttempt attempt, _) = await ((IQuarantine)empty).RepairAsync(damaged, new NoNodes(), default);
+        (RepairAttempt attempt, _) = await empty.Quarantine.RepairAsync(damaged, new NoNodes(), default);
 
         string[] named = ["\"(page 0/1f of the collection with tree=1.a.1)\""];
         Assert.Equal((false, 1), (attempt.IsComplete, attempt.Missing));
@@ -180,7 +180,7 @@ public sealed class QuarantineTests : IDisposable
     {
         await using RocksStore store = _folder.Open();
         await store.WriteAsync((key, "1"));
-        ((IQuarantine)store).MarkForQuarantine(QuarantineReason.LostWrites, "a reason");
+        store.Quarantine.MarkForQuarantine(QuarantineReason.LostWrites, "a reason");
         Assert.True(store.IsMarkedForQuarantine);
         return (store.Id, store.State);
     }

@@ -45,8 +45,8 @@ public sealed class ScrubTests : IDisposable
         await (await FillAsync()).DisposeAsync();
         using (RocksDbSharp.RocksDb db = _folder.OpenDatabase())
         {
-            ColumnFamilyHandle entries = db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Entries));
-            ColumnFamilyHandle values = db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Values));
+            ColumnFamilyHandle entries = db.Family(ColumnFamily.Entries);
+            ColumnFamilyHandle values = db.Family(ColumnFamily.Values);
             byte[] key = RowFormat.EncodeKey("k005000");
             byte[] row = db.Get(key, entries);
             switch (fault)
@@ -108,7 +108,7 @@ public sealed class ScrubTests : IDisposable
         await (await FillAsync()).DisposeAsync();
         using (RocksDbSharp.RocksDb db = _folder.OpenDatabase())
         {
-            db.Remove(RowFormat.EncodeKey("long"), db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Values)));
+            db.Remove(RowFormat.EncodeKey("long"), db.Family(ColumnFamily.Values));
         }
 
         await using RocksStore store = _folder.Open();

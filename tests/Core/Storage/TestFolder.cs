@@ -119,3 +119,9 @@ internal static class Writes
 
     public static string? Text(this Entry? entry) => entry?.Value is { } value ? Encoding.UTF8.GetString(value) : null;
 }
+
+internal static class RawDatabase
+{
+    public static RocksDbSharp.ColumnFamilyHandle Family(this RocksDbSharp.RocksDb db, ColumnFamily family) =>
+        db.GetColumnFamily(EngineOptions.Names[(int)family]);
+}

@@ -123,7 +123,7 @@ public sealed class ValueRowTests : IDisposable
     private static List<string> ValueKeys(RocksDbSharp.RocksDb db)
     {
         var keys = new List<string>();
-        using RocksDbSharp.Iterator rows = db.NewIterator(db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Values)));
+        using RocksDbSharp.Iterator rows = db.NewIterator(db.Family(ColumnFamily.Values));
         for (rows.SeekToFirst(); rows.Valid(); rows.Next())
         {
             keys.Add(rows.StringKey());
@@ -135,6 +135,6 @@ public sealed class ValueRowTests : IDisposable
     private void RemoveValues(string key)
     {
         using RocksDbSharp.RocksDb db = _folder.OpenDatabase();
-        db.Remove(RowFormat.EncodeKey(key), db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Values)));
+        db.Remove(RowFormat.EncodeKey(key), db.Family(ColumnFamily.Values));
     }
 }

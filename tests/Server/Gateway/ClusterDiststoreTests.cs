@@ -195,7 +195,13 @@ public sealed class ClusterDiststoreTests
 
         // Without a connection the gateway cannot know whether the node exists.
         var pool = new NodePool(nodes.Time, NullLogger<NodePool>.Instance);
-        var early = new ClusterDiststore(pool, FakeNodes.NoCopies, nodes.Time, NullLogger<ClusterDiststore>.Instance);
+        var early = new ClusterDiststore(
+            pool,
+            FakeNodes.NoCopies,
+            nodes.Time,
+            NullLogger<ClusterDiststore>.Instance,
+            new()
+        );
         Assert.Equal(ReadOutcome.Unavailable, (await early.GetLocalAsync("a", "key")).Outcome);
         Assert.Equal(WriteOutcome.Unavailable, (await early.PutLocalAsync("a", "key", [1], null)).Outcome);
         Assert.Equal(KeysOutcome.Unavailable, (await early.GetKeysAsync("a", null)).Outcome);

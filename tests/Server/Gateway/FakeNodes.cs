@@ -20,7 +20,7 @@ internal sealed class FakeNodes
         Pool = new NodePool(Time, NullLogger<NodePool>.Instance);
         Pool.Connect(name => this[name].Grain);
         Update(1, names);
-        Store = new ClusterDiststore(Pool, NoCopies, Time, NullLogger<ClusterDiststore>.Instance);
+        Store = new ClusterDiststore(Pool, NoCopies, Time, NullLogger<ClusterDiststore>.Instance, new());
     }
 
     public TestTime Time { get; } = new();

@@ -92,7 +92,7 @@ public sealed class AccessTests : IAsyncLifetime
     [InlineData("http://a", false)]
     [InlineData("a b", false)]
     public void A_list_of_hosts_is_checked(string text, bool isGood) =>
-        Assert.Equal(isGood, ServerOptions.TryParseHosts(text, out _));
+        Assert.Equal(isGood, ServerOptions.AreValidHosts(text));
 
     [Theory]
     [InlineData("Sec-Fetch-Site: cross-site", 403)]

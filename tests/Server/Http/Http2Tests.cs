@@ -195,7 +195,7 @@ public sealed class Http2Tests : IAsyncLifetime
                     Assert.Equal(value, await _client.GetByteArrayAsync($"/v1/kv/{number}"));
                 })
         );
-        Assert.Equal((1, 1), (Connections.Count, Connections.BusyCount));
+        Assert.Equal((1, 1), (Connections.Count, Connections.CountBusy()));
         end.SetResult();
         foreach (HttpResponseMessage response in await Task.WhenAll(unfinished))
         {
@@ -206,7 +206,7 @@ public sealed class Http2Tests : IAsyncLifetime
         }
 
         await Eventually.TrueAsync(
-            () => Connections.BusyCount == 0 && Memory.ReservedBytes == 0,
+            () => Connections.CountBusy() == 0 && Memory.ReservedBytes == 0,
             () => $"busy, {Memory.ReservedBytes} bytes are reserved"
         );
     }
@@ -235,7 +235,7 @@ public sealed class Http2Tests : IAsyncLifetime
         Assert.Contains("diststore_", await _client.GetStringAsync("/metrics"), StringComparison.Ordinal);
         Assert.Equal(1, Connections.Count);
         watch.Dispose();
-        await Eventually.TrueAsync(() => Connections.BusyCount == 0, () => "the watch has not ended");
+        await Eventually.TrueAsync(() => Connections.CountBusy() == 0, () => "the watch has not ended");
     }
 
     [Fact]
@@ -268,12 +268,12 @@ public sealed class Http2Tests : IAsyncLifetime
         using Http2Connection connection = await ConnectAsync();
         await connection.BeginAsync(window: 0);
         await connection.GetAsync("/openapi/v1.json", (":authority", "localhost"));
-        Assert.Equal((1, 0), (Connections.BusyCount, Memory.ReservedBytes));
+        Assert.Equal((1, 0), (Connections.CountBusy(), Memory.ReservedBytes));
         await Eventually.TrueAsync(
             () =>
             {
                 _time.AdvanceSeconds(1);
-                return Connections.BusyCount == 0;
+                return Connections.CountBusy() == 0;
             },
             () => "the request still runs"
         );

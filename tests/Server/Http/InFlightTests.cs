@@ -248,7 +248,7 @@ public sealed class InFlightTests : IAsyncLifetime
             port: server.Port
         );
         await Eventually.TrueAsync(
-            () => server.Services.GetRequiredService<ConnectionLimit>().BusyCount == 1,
+            () => server.Services.GetRequiredService<ConnectionLimit>().CountBusy() == 1,
             () => "the request has not begun"
         );
         Assert.Equal(200, await AskUntilServedAsync(server.Port, () => time.AdvanceSeconds(1)));
@@ -319,7 +319,7 @@ public sealed class InFlightTests : IAsyncLifetime
         async Task ReadToTheEndAsync(NetworkStream stream)
         {
             Assert.Equal(200, (await Answer.ReadAsync(stream)).Status);
-            await Eventually.TrueAsync(() => limit.BusyCount == 0, () => $"{limit.BusyCount} connections are busy");
+            await Eventually.TrueAsync(() => limit.CountBusy() == 0, () => $"{limit.CountBusy()} connections are busy");
             time.AdvanceSeconds(1);
         }
     }

@@ -130,9 +130,9 @@ public sealed class MemoryLimiterTests : IDisposable
         Assert.True(await waiting);
         second.EnforceMinimumRate();
         _time.AdvanceSeconds(9);
-        Assert.False(second.WasTooSlow);
+        Assert.False(WasTooSlow(second));
         _time.AdvanceSeconds(1);
-        Assert.True(second.WasTooSlow);
+        Assert.True(WasTooSlow(second));
     }
 
     [Fact]
@@ -146,20 +146,20 @@ public sealed class MemoryLimiterTests : IDisposable
         );
         done.StopEnforcingRate();
         Pass(60);
-        Assert.False(slow.WasTooSlow, "there is room enough");
+        Assert.False(WasTooSlow(slow), "there is room enough");
 
         using MemoryLease most = _memory.Open(MemoryUse.Response);
         Assert.True(most.TryAcquire(2 * Quarter));
         Pass(1);
-        Assert.True(slow.WasTooSlow);
-        Assert.False(fast.WasTooSlow || done.WasTooSlow);
+        Assert.True(WasTooSlow(slow));
+        Assert.False(WasTooSlow(fast) || WasTooSlow(done));
 
         using MemoryLease late = _memory.Open(MemoryUse.Response);
         late.EnforceMinimumRate();
         Pass(9);
-        Assert.False(late.WasTooSlow, "nobody is slow within the first seconds");
+        Assert.False(WasTooSlow(late), "nobody is slow within the first seconds");
         Pass(1);
-        Assert.True(late.WasTooSlow);
+        Assert.True(WasTooSlow(late));
 
         void Pass(int seconds)
         {
@@ -178,11 +178,11 @@ public sealed class MemoryLimiterTests : IDisposable
         Assert.True(slow.TryAcquire(2 * Quarter));
         slow.EnforceMinimumRate();
         _time.AdvanceSeconds(60);
-        Assert.False(slow.WasTooSlow);
+        Assert.False(WasTooSlow(slow));
         using MemoryLease other = _memory.Open(MemoryUse.LargeBody);
         Assert.False(other.TryAcquire(1));
         _time.AdvanceSeconds(1);
-        Assert.True(slow.WasTooSlow);
+        Assert.True(WasTooSlow(slow));
     }
 
     [Fact]
@@ -223,4 +223,7 @@ public sealed class MemoryLimiterTests : IDisposable
 
                 Assert.Equal(0, memory.ReservedBytes);
             });
+
+    // The lease enforces the rate already, so EnforceMinimumRate only returns its token.
+    private static bool WasTooSlow(MemoryLease lease) => lease.EnforceMinimumRate().IsCancellationRequested;
 }

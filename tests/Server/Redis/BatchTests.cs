@@ -5,6 +5,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Replication.Primary;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
 using Diststore.Tests.Common;
@@ -114,6 +115,28 @@ public sealed class BatchTests
         Assert.StartsWith("-", ReplyOf(step), StringComparison.Ordinal);
         Assert.False(_entries[key].HasExpired(_time.GetUtcNow()));
         Assert.False(_entries[key].IsTombstone);
+    }
+
+    [Fact]
+    public void The_commands_that_delete_receipts_delete_no_other_due_row()
+    {
+        string other = InternalKeys.DueRow("tree", "cut");
+        string receipt = Receipts.RowOf("0/a");
+        foreach (string key in (string[])[other, receipt])
+        {
+            _entries[key] = new Entry(key, [0], ContentType: null, new LogPosition(1, 1), _time.GetUtcNow());
+        }
+
+        Command[] commands =
+        [
+            InternalCommands.Of(InternalCommands.DeleteReceiptName, other),
+            InternalCommands.Of(InternalCommands.FlushReceiptsName, other, "", ""),
+            Receipts.Delete("0/a"),
+        ];
+        Evaluate(Transaction.OfRun(commands, token: null, Command.MaxBytes));
+
+        Assert.False(_entries[other].IsTombstone);
+        Assert.True(_entries[receipt].IsTombstone);
     }
 
     [Fact]

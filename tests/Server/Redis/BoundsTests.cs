@@ -172,7 +172,7 @@ public sealed class BoundsTests
         await using TestServer server = await TestServer.StartAsync(static options => options.MaxConnections = 1);
         using Wire idle = await server.ConnectAsync();
         await idle.AskAsync("PING");
-        await Eventually.TrueAsync(() => server.Services.GetRequiredService<ConnectionLimit>().BusyCount == 0);
+        await Eventually.TrueAsync(() => server.Services.GetRequiredService<ConnectionLimit>().CountBusy() == 0);
         using Wire next = await server.ConnectAsync();
 
         Assert.Equal("+PONG", await next.AskAsync("PING"));

@@ -36,7 +36,7 @@ public sealed class ConnectionLimitTests
         await resets.AskAsync("RESET");
         leaves.Dispose();
         refused.Dispose();
-        await Eventually.TrueAsync(() => limit.Count == 1 && limit.BusyCount == 0);
+        await Eventually.TrueAsync(() => limit.Count == 1 && limit.CountBusy() == 0);
         using Wire next = await server.ConnectAsync(),
             last = await server.ConnectAsync();
         Assert.NotEqual(MaxClients, await ListenAsync(next));

@@ -225,7 +225,7 @@ public sealed class MessageTests
         await subscriber.AskAsync("SUBSCRIBE a");
         using Wire idle = await server.ConnectAsync();
         await idle.AskAsync("PING");
-        await Eventually.TrueAsync(() => server.Services.GetRequiredService<ConnectionLimit>().BusyCount == 1);
+        await Eventually.TrueAsync(() => server.Services.GetRequiredService<ConnectionLimit>().CountBusy() == 1);
         using Wire publisher = await server.ConnectAsync();
 
         Assert.Equal((":1", "[message a 1]"), (await publisher.AskAsync("PUBLISH a 1"), await subscriber.ReadAsync()));

@@ -29,13 +29,11 @@ public sealed class DatagramSocketsTests : IDisposable
             _own = (IPEndPoint)free.LocalEndPoint!;
         }
 
-        HostedNodeSettings settings = new SiloSettings
+        var settings = new SiloSettings
         {
             Node = { Name = "a" },
+            Silo = { Port = _own.Port },
             Multicast = { Enabled = false },
-        }.ToHostedSettings() with
-        {
-            Endpoint = _own,
         };
         var membership = new Membership(("a", _own), ("b", (IPEndPoint)_peer.LocalEndPoint!));
         _sockets = new DatagramSockets(

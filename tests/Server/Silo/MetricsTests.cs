@@ -97,12 +97,8 @@ public sealed partial class MetricsTests : IDisposable
         var settings = new SiloSettings { Node = { Name = Node }, Http = { Port = 0 } };
         IConfiguration configuration = new ConfigurationBuilder().Build();
         using var console = new ConsoleLog(configuration);
-        await using WebApplication outage = NodeHostFactory.BuildOutageHost(
-            settings,
-            configuration,
-            console,
-            static () => "It waits."
-        );
+        var hosts = new NodeHostFactory(settings, configuration, console);
+        await using WebApplication outage = hosts.BuildOutageHost(static () => "It waits.");
         await outage.StartAsync();
         Assert.Empty(found);
     }

@@ -18,38 +18,22 @@ public sealed class NodeStoreTests : IDisposable
     [Fact]
     public async Task After_an_error_while_it_takes_over_local_only_entries_the_next_attempt_opens_the_store()
     {
-        HostedNodeSettings settings = new SiloSettings
-        {
-            Node = { Name = "a" },
-            Data = { Path = _folder.Path },
-        }.ToHostedSettings();
-        await using (
-            NodeStore first = NodeStore.Open(
-                settings,
-                TimeProvider.System,
-                NullLoggerFactory.Instance,
-                EventRecorder.None
-            )
-        )
+        var settings = new SiloSettings { Node = { Name = "a" }, Data = { Path = _folder.Path } };
+        await using (var first = new NodeStore(settings, NullLoggerFactory.Instance, EventRecorder.None))
         {
             await first.Current!.PutLocalOnlyAsync(new Entry("here", [1], null, LogPosition.Zero));
-            ((IQuarantine)first.Current).MarkForQuarantine(QuarantineReason.Damaged, "a reason");
+            first.Current.Quarantine.MarkForQuarantine(QuarantineReason.Damaged, "a reason");
         }
 
         DataDirectory.Acquire(_folder.Path).Dispose(); // moves the store
         string kept = Directory.GetDirectories(Path.Combine(_folder.Path, QuarantineFolders.FolderName)).Single();
         string obstacle = Directory.CreateDirectory(Path.Combine(kept, "diststore.keep.dbtmp")).FullName;
         Assert.Throws<StoreOpenException>(() =>
-            NodeStore.Open(settings, TimeProvider.System, NullLoggerFactory.Instance, EventRecorder.None)
+            new NodeStore(settings, NullLoggerFactory.Instance, EventRecorder.None)
         );
 
         Directory.Delete(obstacle);
-        await using NodeStore next = NodeStore.Open(
-            settings,
-            TimeProvider.System,
-            NullLoggerFactory.Instance,
-            EventRecorder.None
-        );
+        await using var next = new NodeStore(settings, NullLoggerFactory.Instance, EventRecorder.None);
         Assert.Equal(1, next.Current!.State.LocalEntries);
     }
 }

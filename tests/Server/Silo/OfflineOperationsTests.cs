@@ -112,8 +112,7 @@ public sealed class OfflineOperationsTests : IDisposable
     private async Task<string> RefuseAsync(OfflineAction action, string argument) =>
         (await Assert.ThrowsAsync<ConfigurationException>(() => RunAsync(action, argument))).Message;
 
-    private RocksStore Open() =>
-        RocksStore.Open(NodeStore.OptionsOf(_settings.ToHostedSettings(), TimeProvider.System, null));
+    private RocksStore Open() => RocksStore.Open(_settings.ToStoreOptions());
 
     private async Task<long> CountAsync()
     {

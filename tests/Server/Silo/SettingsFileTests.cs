@@ -87,9 +87,9 @@ public sealed class SettingsFileTests : IDisposable
         Assert.Equal(("a http://10.0.0.11:9181", "shop"), (node.NameAndUrl, node.Cluster.Id));
         Assert.Equal((9111, 9300, true), (node.Silo.Port, node.Silo.GatewayPort, node.Security.AllowInsecure));
         Assert.Equal((false, "239.1.2.3", 9983), (node.Multicast.Enabled, node.Multicast.Group, node.Multicast.Port));
-        HostedNodeSettings hosted = node.ToHostedSettings();
-        Assert.Equal(("/var/lib/shop", 1L << 30), (hosted.DataPath, hosted.DataCacheBytes));
-        NodeSettings expected = hosted.Node with
+        Assert.Equal(("/var/lib/shop", 1L << 30), (node.ToStoreOptions().Path, node.ToStoreOptions().CacheBytes));
+        NodeSettings actual = node.ToNodeSettings();
+        NodeSettings expected = actual with
         {
             DataMaxBytes = 20L << 30,
             LocalMaxBytes = 32 << 20,
@@ -102,7 +102,7 @@ public sealed class SettingsFileTests : IDisposable
             CopiesMaxBytes = 128 << 20,
             MaxStaleness = TimeSpan.FromSeconds(2),
         };
-        Assert.Equal(expected, hosted.Node);
+        Assert.Equal(expected, actual);
         var http = new ServerOptions();
         node.ApplyTo(http);
         Assert.Equal((1 << 20, 500), (http.MaxValueBytes, http.MaxConnections));

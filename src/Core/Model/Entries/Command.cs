@@ -1,3 +1,5 @@
+using System.Text;
+
 namespace Diststore.Core.Model.Entries;
 
 /// <summary>
@@ -103,7 +105,9 @@ public sealed record Command(
     public static Command OfDueRow(string key)
     {
         byte[] name = [DueRowName];
-        return new Command([name], [key], ReadsValues: true, Work: CommandWork.Heavy);
+
+        // The argument names the row. The key only has it read ahead.
+        return new Command([name, Encoding.UTF8.GetBytes(key)], [key], ReadsValues: true, Work: CommandWork.Heavy);
     }
 
     /// <summary>Returns the sum of the commands' <see cref="SizeBytes"/>.</summary>

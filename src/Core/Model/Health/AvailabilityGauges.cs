@@ -15,19 +15,15 @@ public static class AvailabilityGauges
         Func<Availability> current
     )
     {
-        AddGauge("diststore.writable", "1 if writes can be acknowledged now, else 0.", Writable);
-        AddGauge(
-            "diststore.registry.reachable",
-            "1 if the registry can store a new view of the masters, else 0.",
-            RegistryReachable
+        AddGauge("diststore.writable", "1 if writes can be acknowledged now, else 0.", () =>
+            current().IsWritable ? 1 : 0
         );
-        AddGauge("diststore.masters.in_sync", "The number of masters in sync that answer.", MastersInSync);
-
-        int Writable() => current().IsWritable ? 1 : 0;
-
-        int RegistryReachable() => current().IsRegistryReachable ? 1 : 0;
-
-        int MastersInSync() => current().InSync.Length;
+        AddGauge("diststore.registry.reachable", "1 if the registry can store a new view of the masters, else 0.", () =>
+            current().IsRegistryReachable ? 1 : 0
+        );
+        AddGauge("diststore.masters.in_sync", "The number of masters in sync that answer.", () =>
+            current().InSync.Length
+        );
 
         void AddGauge(string name, string description, Func<int> read) =>
             meter.CreateObservableGauge(name, () => new Measurement<int>(read(), tag), unit: null, description);

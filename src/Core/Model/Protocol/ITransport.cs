@@ -40,8 +40,4 @@ public sealed class NodeNotFoundException : Exception
     /// <summary>Creates an exception with a message.</summary>
     public NodeNotFoundException(string message)
         : base(message) { }
-
-    /// <summary>Creates an exception with a message and a cause.</summary>
-    public NodeNotFoundException(string message, Exception inner)
-        : base(message, inner) { }
 }

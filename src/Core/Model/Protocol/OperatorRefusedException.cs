@@ -12,8 +12,4 @@ public sealed class OperatorRefusedException : Exception
     /// <summary>Creates an exception with a message.</summary>
     public OperatorRefusedException(string message)
         : base(message) { }
-
-    /// <summary>Creates an exception with a message and a cause.</summary>
-    public OperatorRefusedException(string message, Exception inner)
-        : base(message, inner) { }
 }

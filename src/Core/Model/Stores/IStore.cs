@@ -210,19 +210,7 @@ internal static class StoreExtensions
 }
 
 /// <summary>The store's disk has failed. The outcome of the current write is unknown.</summary>
-public sealed class StoreFailedException : Exception
-{
-    /// <summary>Creates an exception with a message.</summary>
-    public StoreFailedException(string message)
-        : base(message) { }
-
-    /// <summary>Creates an exception with a message and its cause.</summary>
-    public StoreFailedException(string message, Exception inner)
-        : base(message, inner) { }
-
-    /// <summary>Creates an exception without a message.</summary>
-    public StoreFailedException() { }
-}
+public sealed class StoreFailedException(string message, Exception? inner = null) : Exception(message, inner);
 
 /// <summary>The progress of an unfinished full sync.</summary>
 /// <param name="After">The last key written, or <see langword="null"/>.</param>

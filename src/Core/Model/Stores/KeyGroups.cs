@@ -1,3 +1,5 @@
+using System.Globalization;
+
 namespace Diststore.Core.Model.Stores;
 
 /// <summary>
@@ -30,7 +32,12 @@ public static class KeyGroups
             return 0;
         }
 
-        return Array.FindIndex(Prefixes, prefix => key.StartsWith(prefix, StringComparison.Ordinal));
+        ReadOnlySpan<char> rest = key.AsSpan(Reserved.Length);
+        ReadOnlySpan<char> digits = rest[..Math.Max(0, rest.IndexOf('/'))];
+        bool isGroup = byte.TryParse(digits, CultureInfo.InvariantCulture, out byte group) && group < Count;
+
+        // The prefix excludes other spellings of the number, such as 01, and the keys of group 0 that are not encoded.
+        return isGroup && key.StartsWith(Prefixes[group], StringComparison.Ordinal) ? group : -1;
     }
 }
 

@@ -137,5 +137,5 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
     }
 
     private Task<LocalReply?> FetchAsync(string node, string key) =>
-        context.CallAsync<LocalReply>(node, peer => peer.FetchLocalAsync(key), context.Settings.ReplyTimeout);
+        context.CallAsync<LocalReply>(node, peer => peer.FetchLocalAsync(key));
 }

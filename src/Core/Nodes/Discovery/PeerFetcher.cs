@@ -134,15 +134,11 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
             FetchReply?[]? replies;
             if (isCallToSelf)
             {
-                replies = await FetchFromSelfAsync(requests);
+                replies = await context.WithTimeoutAsync(handler.HandleAsync(requests), context.Settings.ReplyTimeout);
             }
             else
             {
-                replies = await context.CallAsync<FetchReply?[]>(
-                    node,
-                    peer => peer.FetchAsync(requests)!,
-                    context.Settings.ReplyTimeout
-                );
+                replies = await context.CallAsync<FetchReply?[]>(node, peer => peer.FetchAsync(requests)!);
             }
 
             var fetched = new PeerReply?[requests.Length];
@@ -165,20 +161,6 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
             {
                 _limiter.Release();
             }
-        }
-    }
-
-    private async Task<FetchReply?[]?> FetchFromSelfAsync(FetchRequest[] requests)
-    {
-        try
-        {
-            return await handler
-                .HandleAsync(requests)
-                .WaitAsync(context.Settings.ReplyTimeout, context.Time, context.Stopping);
-        }
-        catch (TimeoutException)
-        {
-            return null;
         }
     }
 

@@ -64,20 +64,6 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
             context.Instruments.QueryAnswered();
         }
 
-        switch (type)
-        {
-            case DatagramType.Have:
-                query.AddHolder(sender);
-                break;
-            case DatagramType.HaveLocal:
-                query.AddLocalHolder(sender);
-                break;
-            case DatagramType.LacksLocalKey:
-                query.AddNodeLackingLocalKey(sender);
-                break;
-            case DatagramType.None:
-                query.OnMasterHasNone();
-                break;
-        }
+        query.OnResponse(sender, type);
     }
 }

@@ -49,39 +49,33 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
         MasterHasNone = false;
     }
 
-    public void AddHolder(string node)
+    /// <summary>Records a response of <paramref name="node"/>, and wakes the reader. Ignores a surplus one.</summary>
+    public void OnResponse(string node, DatagramType type)
     {
-        if (_holders.Count < MaxHolders)
+        switch (type)
         {
-            _holders.Enqueue(node);
-            MarkAnsweredAndWakeReader();
-        }
-    }
+            case DatagramType.Have when _holders.Count < MaxHolders:
+                _holders.Enqueue(node);
+                break;
+            case DatagramType.HaveLocal when _localHolders.Count < MaxHolders && !_localHolders.Contains(node):
+                _localHolders.Add(node);
+                break;
 
-    public void AddLocalHolder(string node)
-    {
-        if (_localHolders.Count < MaxHolders && !_localHolders.Contains(node))
-        {
-            _localHolders.Add(node);
-            MarkAnsweredAndWakeReader();
+            // The primary never lists more than MaxListedHolders nodes with local-only entries. Dropping further
+            // responses is harmless, because LocalSearch calls each node whose response is not recorded here.
+            case DatagramType.LacksLocalKey
+                when _nodesLackingLocalKey.Count < LocalEntriesDirectory.MaxListedHolders && !LacksLocalKey(node):
+                _nodesLackingLocalKey.Add(node);
+                break;
+            case DatagramType.None:
+                MasterHasNone = true;
+                break;
+            default:
+                return;
         }
-    }
 
-    /// <summary>Records a node's response that it has local-only entries, but not this key.</summary>
-    public void AddNodeLackingLocalKey(string node)
-    {
-        // The primary never lists more than MaxListedHolders nodes with local-only entries. Dropping further responses
-        // is harmless, because LocalSearch calls each node whose response is not recorded here.
-        if (_nodesLackingLocalKey.Count < LocalEntriesDirectory.MaxListedHolders && _nodesLackingLocalKey.Add(node))
-        {
-            MarkAnsweredAndWakeReader();
-        }
-    }
-
-    public void OnMasterHasNone()
-    {
-        MasterHasNone = true;
-        MarkAnsweredAndWakeReader();
+        IsAnswered = true;
+        _responded.NotifyAll();
     }
 
     public bool TryDequeueHolder(out string node) => _holders.TryDequeue(out node!);
@@ -92,10 +86,4 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
     /// <summary>Waits for a response. Returns false if the query was last sent longer ago than the timeout.</summary>
     public Task<bool> WaitAsync(TimeSpan timeout, TimeProvider time, CancellationToken cancellationToken) =>
         _responded.WaitAsync(timeout - time.GetElapsedTime(_sentAt), time, cancellationToken);
-
-    private void MarkAnsweredAndWakeReader()
-    {
-        IsAnswered = true;
-        _responded.NotifyAll();
-    }
 }

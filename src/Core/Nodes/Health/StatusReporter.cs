@@ -67,11 +67,7 @@ internal sealed class StatusReporter(
             return await HandlePingAsync(write: false);
         }
 
-        return await context.CallAsync(
-            member,
-            static peer => peer.PingAsync(write: false),
-            context.Settings.ReplyTimeout
-        );
+        return await context.CallAsync(member, static peer => peer.PingAsync(write: false));
     }
 
     /// <summary>

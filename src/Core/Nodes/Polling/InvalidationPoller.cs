@@ -137,10 +137,7 @@ internal sealed class InvalidationPoller
 
             _roleManager.LocalEntries.OnAcknowledged(report);
             _primaryTimestamp = reply.Timestamp;
-            if (reply.View is { } repliedView)
-            {
-                _roleManager.Views.Adopt(repliedView);
-            }
+            _roleManager.Views.Adopt(reply.View);
 
             // The reply does not count if this node's role or view has changed since the request.
             if (!_roleManager.Views.IsActiveIn(view) || _roleManager.Primary is not null)

@@ -36,7 +36,7 @@ internal sealed class BackupSessions(NodeContext context)
         _openSessions[session.Id] = session;
 
         // An open backup keeps the store from closing, so the backup must end when the node stops.
-        session.StopRegistration = context.Stopping.UnsafeRegister(_ => End(session), state: null);
+        session.StopRegistration = context.Stopping.UnsafeRegister(_ => End(session.Id), state: null);
         context.RunInBackground(WriteBackupToPipeAsync(session));
         context.RunInBackground(EndWhenIdleAsync(session));
         return new BackupStart(BackupOutcome.Started, context.Settings.Name, session.Id);
@@ -59,20 +59,31 @@ internal sealed class BackupSessions(NodeContext context)
             byte[] bytes = await ReadPartAsync(session.Pipe.Reader);
             if (bytes.Length == 0)
             {
-                End(session);
+                End(session.Id);
             }
 
             return new BackupPart(bytes);
         }
         catch (Exception e) when (e is not OperationCanceledException)
         {
-            End(session);
+            End(session.Id);
             return new BackupPart(Bytes: null);
         }
     }
 
     /// <summary>Ends a backup. Returns <see langword="false"/> if it does not exist.</summary>
-    public bool End(Guid id) => _openSessions.TryGetValue(id, out Session? session) && End(session);
+    public bool End(Guid id)
+    {
+        if (!_openSessions.Remove(id, out Session? session))
+        {
+            return false;
+        }
+
+        session.StopRegistration.Dispose();
+        session.Ended.Cancel();
+        session.Pipe.Reader.Complete();
+        return true;
+    }
 
     private static async Task<byte[]> ReadPartAsync(PipeReader reader)
     {
@@ -110,22 +121,9 @@ internal sealed class BackupSessions(NodeContext context)
             await context.Delay(IdleLimit);
             if (context.Time.GetElapsedTime(session.LastReadAt) >= IdleLimit)
             {
-                End(session);
+                End(session.Id);
             }
         }
-    }
-
-    private bool End(Session session)
-    {
-        if (!_openSessions.Remove(session.Id))
-        {
-            return false;
-        }
-
-        session.StopRegistration.Dispose();
-        session.Ended.Cancel();
-        session.Pipe.Reader.Complete();
-        return true;
     }
 
     private sealed class Session(Guid id, long lastReadAt)

@@ -63,10 +63,11 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
     /// </summary>
     public static (string[] Keys, string? Next) Merge(KeySlice left, KeySlice right, int maxBytes = MaxPageBytes)
     {
-        string? end = SmallerEnd(left.End, right.End);
+        string?[] ends = [left.End, right.End];
+        string? end = ends.OfType<string>().Min(KeyOrder.Instance); // an end of null is larger than every key
         var keys = new List<string>(Math.Min(left.Keys.Count + right.Keys.Count, MaxPageKeys));
         long bytes = 0;
-        foreach (string key in OrderedUnion(left.Keys, right.Keys))
+        foreach (string key in left.Keys.Union(right.Keys).Order(KeyOrder.Instance))
         {
             if (end is not null && KeyOrder.Instance.Compare(key, end) > 0)
             {
@@ -126,43 +127,6 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
 
         string[] page = [.. smallest.UnorderedItems.Select(static item => item.Element).Order(KeyOrder.Instance)];
         return new KeySlice(page, hasMore ? page[^1] : null);
-    }
-
-    // An end of null is larger than every key.
-    private static string? SmallerEnd(string? left, string? right)
-    {
-        if (left is null || right is null)
-        {
-            return left ?? right;
-        }
-
-        return KeyOrder.Instance.Compare(left, right) <= 0 ? left : right;
-    }
-
-    // Returns the keys of two ordered lists in order. A key that both have appears once.
-    private static IEnumerable<string> OrderedUnion(IReadOnlyList<string> left, IReadOnlyList<string> right)
-    {
-        int leftIndex = 0;
-        int rightIndex = 0;
-        while (leftIndex < left.Count && rightIndex < right.Count)
-        {
-            int order = KeyOrder.Instance.Compare(left[leftIndex], right[rightIndex]);
-            yield return order <= 0 ? left[leftIndex] : right[rightIndex];
-            if (order <= 0)
-            {
-                leftIndex++;
-            }
-
-            if (order >= 0)
-            {
-                rightIndex++;
-            }
-        }
-
-        foreach (string key in left.Skip(leftIndex).Concat(right.Skip(rightIndex)))
-        {
-            yield return key;
-        }
     }
 
     private static int BytesInPage(string key) => Encoding.UTF8.GetByteCount(key) + FramingBytes;

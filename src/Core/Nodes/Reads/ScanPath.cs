@@ -69,11 +69,7 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
         IEnumerable<MasterId> secondaryFirst = view?.InSyncSet.Reverse() ?? [];
         foreach (MasterId master in secondaryFirst)
         {
-            BackupStart? start = await context.CallAsync(
-                master.Name,
-                static peer => peer.StartBackupAsync(),
-                context.Settings.ReplyTimeout
-            );
+            BackupStart? start = await context.CallAsync(master.Name, static peer => peer.StartBackupAsync());
             if (start is { Outcome: not BackupOutcome.Unavailable })
             {
                 return start;
@@ -85,11 +81,7 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
 
     private async Task<PrimaryAttempt<ListResult>> ListOnceAsync(MasterView view, ListQuery query)
     {
-        ListResult? page = await context.CallAsync(
-            view.Primary.Name,
-            peer => peer.ListFromPrimaryAsync(query),
-            context.Settings.ReplyTimeout
-        );
+        ListResult? page = await context.CallAsync(view.Primary.Name, peer => peer.ListFromPrimaryAsync(query));
         return page ?? PrimaryAttempt<ListResult>.Failed(repliedView: null);
     }
 

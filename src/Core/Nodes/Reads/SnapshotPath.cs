@@ -146,7 +146,7 @@ internal sealed class SnapshotPath
         SnapshotReply? reply;
         if (primary == Name)
         {
-            reply = await WithTimeoutAsync(ReadAsPrimaryAsync(query));
+            reply = await _context.WithTimeoutAsync(ReadAsPrimaryAsync(query), _locator.Timeout);
         }
         else
         {
@@ -159,17 +159,5 @@ internal sealed class SnapshotPath
         }
 
         return reply;
-    }
-
-    private async Task<SnapshotReply?> WithTimeoutAsync(Task<SnapshotReply> read)
-    {
-        try
-        {
-            return await read.WaitAsync(_locator.Timeout, _context.Time, _context.Stopping);
-        }
-        catch (TimeoutException)
-        {
-            return null;
-        }
     }
 }

@@ -62,7 +62,7 @@ internal sealed record ChangeScan(
 /// scanned for matching keys, and only the entries of those keys are read. Concurrent requests for the same changes
 /// share one read.
 /// </remarks>
-internal sealed class ChangeReader
+internal sealed class ChangeReader(NodeContext context)
 {
     /// <summary>The maximum number of concurrent reads of entries.</summary>
     public const int MaxReads = 4;
@@ -85,24 +85,25 @@ internal sealed class ChangeReader
     /// </summary>
     public const int MaxValuesPerScan = 256;
 
-    private readonly NodeContext _context;
-    private readonly ConcurrencyLimiter _entryReadSlots;
-    private readonly ConcurrencyLimiter _indexScanSlots;
+    // A filtered scan may wait twice: for a slot to scan the index, and then for a slot to read the entries. Both waits
+    // together must stay below ReplyTimeout, so that the calling node gets a reply before it gives up.
+    private readonly ConcurrencyLimiter _entryReadSlots = new(
+        MaxReads,
+        MaxWaiting,
+        context.Settings.ReplyTimeout / 2,
+        context.Time
+    );
+    private readonly ConcurrencyLimiter _indexScanSlots = new(
+        MaxScans,
+        MaxWaiting,
+        context.Settings.ReplyTimeout / 4,
+        context.Time
+    );
 
     // The reads in progress, by the sequence after which they start.
     private readonly SingleFlight<long, ChangeScan?> _unfilteredReads = new();
     private readonly SingleFlight<long, IndexPageSearch?> _indexScans = new();
     private readonly SingleFlight<(long Since, ChangeFilter Filter), ChangeScan?> _filteredReads = new();
-
-    public ChangeReader(NodeContext context)
-    {
-        // A filtered scan may wait twice: for a slot to scan the index, and then for a slot to read the entries. Both
-        // waits together must stay below ReplyTimeout, so that the calling node gets a reply before it gives up.
-        _context = context;
-        TimeSpan replyTimeout = context.Settings.ReplyTimeout;
-        _entryReadSlots = new ConcurrencyLimiter(MaxReads, MaxWaiting, replyTimeout / 2, context.Time);
-        _indexScanSlots = new ConcurrencyLimiter(MaxScans, MaxWaiting, replyTimeout / 4, context.Time);
-    }
 
     /// <summary>
     /// Scans the changes after a sequence. Returns <see langword="null"/> if too many reads or scans are running, and
@@ -129,7 +130,7 @@ internal sealed class ChangeReader
 
     private async Task<ChangeScan?> ReadPageAsync(long since)
     {
-        ChangePage page = await _context.Store.ReadChangesAsync(since, ChangesQuery.MaxBytes);
+        ChangePage page = await context.Store.ReadChangesAsync(since, ChangesQuery.MaxBytes);
         Entry[] entries = [.. page.Entries.Where(static entry => !InternalKeys.IsInternal(entry.Key))];
         return new ChangeScan(
             entries,
@@ -170,7 +171,7 @@ internal sealed class ChangeReader
 
     private async Task<IndexPageSearch?> ReadIndexAsync(long since)
     {
-        ChangeIndexPage page = await _context.Store.ReadChangeIndexAsync(since, MaxRows);
+        ChangeIndexPage page = await context.Store.ReadChangeIndexAsync(since, MaxRows);
         return new IndexPageSearch(page);
     }
 
@@ -184,12 +185,12 @@ internal sealed class ChangeReader
         string[] keys = [.. found.Take(maxKeys).Select(static row => row.Key)];
         if (filter.OmitsValues)
         {
-            IReadOnlyList<EntryHead?> heads = await _context.Store.ReadHeadsAsync(keys);
+            IReadOnlyList<EntryHead?> heads = await context.Store.ReadHeadsAsync(keys);
             (EntryHead[] unchanged, LaterChanges later) = SelectUnchanged(found, heads, static head => head.Version);
             return CreateScan(page, entries: [], unchanged, later, page.Through);
         }
 
-        ManyEntries read = await _context.Store.ReadManyAsync(keys, ChangesQuery.MaxBytes);
+        ManyEntries read = await context.Store.ReadManyAsync(keys, ChangesQuery.MaxBytes);
         IReadOnlyList<Entry?> entries = read.Entries;
         (Entry[] matches, LaterChanges laterChanges) = SelectUnchanged(found, entries, static entry => entry.Version);
 

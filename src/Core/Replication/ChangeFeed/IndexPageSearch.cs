@@ -1,4 +1,3 @@
-using System.Collections.Immutable;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 
@@ -11,8 +10,12 @@ namespace Diststore.Core.Replication.ChangeFeed;
 /// </summary>
 internal sealed class IndexPageSearch(ChangeIndexPage page)
 {
+    private static readonly Comparer<IndexedChange> ByKey = Comparer<IndexedChange>.Create(
+        static (left, right) => string.CompareOrdinal(left.Key, right.Key)
+    );
+
     private bool _hasSearched;
-    private int[]? _rowsByKey; // row numbers, in the order of their keys
+    private IndexedChange[]? _rowsByKey; // in this order, keys with a common prefix are adjacent
 
     public ChangeIndexPage Page => page;
 
@@ -32,52 +35,14 @@ internal sealed class IndexPageSearch(ChangeIndexPage page)
             return CheckAllRows(filter);
         }
 
-        _rowsByKey ??= SortByKey(page.Rows);
-        var found = new List<int>();
-        for (int i = FindFirst(_rowsByKey, filter.Text); i < _rowsByKey.Length; i++)
-        {
-            int row = _rowsByKey[i];
-            if (!filter.Matches(page.Rows[row].Key))
-            {
-                break;
-            }
+        _rowsByKey ??= [.. page.Rows.Order(ByKey)];
 
-            found.Add(row);
-        }
-
-        found.Sort();
-        return found.ConvertAll(row => page.Rows[row]);
+        // The index has one row for each key. If the text is not a key, the search returns the complement of the index
+        // of the next larger key.
+        int index = Array.BinarySearch(_rowsByKey, new IndexedChange(Sequence: 0, filter.Text), ByKey);
+        int first = index < 0 ? ~index : index;
+        return [.. _rowsByKey.Skip(first).TakeWhile(row => filter.Matches(row.Key)).OrderBy(row => row.Sequence)];
     }
 
     private IndexedChange[] CheckAllRows(ChangeFilter filter) => [.. page.Rows.Where(row => filter.Matches(row.Key))];
-
-    // Returns the row numbers in the ordinal order of their keys. In that order, keys with a common prefix are
-    // adjacent.
-    private static int[] SortByKey(ImmutableArray<IndexedChange> rows)
-    {
-        int[] order = [.. Enumerable.Range(0, rows.Length)];
-        Array.Sort(order, (left, right) => string.CompareOrdinal(rows[left].Key, rows[right].Key));
-        return order;
-    }
-
-    // Returns the first index in byKey whose row has a key that is not less than keyOrPrefix.
-    private int FindFirst(int[] byKey, string keyOrPrefix)
-    {
-        int low = 0;
-        int high = byKey.Length;
-        while (low < high)
-        {
-            int middle = (low + high) / 2;
-            if (string.CompareOrdinal(page.Rows[byKey[middle]].Key, keyOrPrefix) < 0)
-            {
-                low = middle + 1;
-            }
-            else
-            {
-                high = middle;
-            }
-        }
-
-        return low;
-    }
 }

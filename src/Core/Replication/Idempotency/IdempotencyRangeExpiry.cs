@@ -1,5 +1,3 @@
-using System.Globalization;
-using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -97,7 +95,7 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
         string row = isShortLived
             ? InternalKeys.ShortIdempotencyExpiredThrough
             : InternalKeys.IdempotencyExpiredThrough;
-        byte[] value = Encoding.ASCII.GetBytes(through.ToString(CultureInfo.InvariantCulture));
+        byte[] value = IntegerValue.Format(through);
         return primary.Writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(row, value)), _noMetrics));
     }
 }

@@ -83,26 +83,23 @@ internal static class IdempotencyRecord
             );
         }
 
-        ReadOnlySpan<byte> rest = record.AsSpan(1);
-        if (!rest[..fingerprintBytes].SequenceEqual(fingerprint.AsSpan(0, fingerprintBytes)))
+        using var reader = new BinaryReader(new MemoryStream(record, index: 1, record.Length - 1));
+        if (!fingerprint.AsSpan(0, fingerprintBytes).SequenceEqual(reader.ReadBytes(fingerprintBytes)))
         {
             return new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
         }
 
-        rest = rest[fingerprintBytes..];
-        var status = (WriteOutcome)Take(ref rest);
-        LogPosition version = TakePosition(ref rest);
-        int count = BinaryPrimitives.ReadInt16LittleEndian(rest);
-        rest = rest[sizeof(short)..];
+        var status = (WriteOutcome)reader.ReadByte();
+        LogPosition version = ReadPosition(reader);
+        int count = reader.ReadInt16();
         OperationResult[]? results = count < 0 ? null : new OperationResult[count]; // NullResultsCount is negative
         for (int i = 0; i < count; i++)
         {
-            var outcome = (WriteOutcome)Take(ref rest);
-            LogPosition written = TakePosition(ref rest);
-            bool hasNumber = Take(ref rest) != 0;
-            long? number = hasNumber ? BinaryPrimitives.ReadInt64LittleEndian(rest) : null;
-            rest = rest[sizeof(long)..];
-            results![i] = new OperationResult(outcome, written, number);
+            var outcome = (WriteOutcome)reader.ReadByte();
+            LogPosition written = ReadPosition(reader);
+            bool hasNumber = reader.ReadBoolean();
+            long number = reader.ReadInt64();
+            results![i] = new OperationResult(outcome, written, hasNumber ? number : null);
         }
 
         var replay = new WriteEvaluation(status, version, Results: results, IsReplay: true);
@@ -112,7 +109,7 @@ internal static class IdempotencyRecord
         }
 
         // The remaining bytes are the indexes of the failed conditions.
-        int[] failed = Array.ConvertAll(rest.ToArray(), static index => (int)index);
+        int[] failed = [.. reader.ReadBytes(record.Length)];
         return replay with { Failed = failed, Detail = "the primary has refused an earlier attempt of this request" };
     }
 
@@ -217,21 +214,10 @@ internal static class IdempotencyRecord
         rest = rest[PositionBytes..];
     }
 
-    private static byte Take(ref ReadOnlySpan<byte> rest)
+    private static LogPosition ReadPosition(BinaryReader reader)
     {
-        byte value = rest[0];
-        rest = rest[1..];
-        return value;
-    }
-
-    private static LogPosition TakePosition(ref ReadOnlySpan<byte> rest)
-    {
-        var position = new LogPosition(
-            BinaryPrimitives.ReadInt64LittleEndian(rest),
-            BinaryPrimitives.ReadInt64LittleEndian(rest[sizeof(long)..])
-        );
-        rest = rest[PositionBytes..];
-        return position;
+        long epoch = reader.ReadInt64();
+        return new LogPosition(epoch, reader.ReadInt64());
     }
 }
 

@@ -7,30 +7,21 @@ namespace Diststore.Core.Replication.Primary;
 /// Records when a batch was ordered, persisted and applied, and adds these steps to the traces of the batch's writes.
 /// An instance is created only for a batch with at least one traced write. Node scheduler only.
 /// </summary>
-internal sealed class BatchTrace
+internal sealed class BatchTrace(NodeContext context, IEnumerable<WaitingWrite> writes)
 {
-    private readonly NodeContext _context;
-    private readonly IEnumerable<WaitingWrite> _writes;
-    private readonly DateTimeOffset _orderedAt;
+    private readonly DateTimeOffset _orderedAt = context.Time.GetUtcNow();
     private DateTimeOffset? _persistedAt;
     private DateTimeOffset? _persistedByOtherAt;
-
-    private BatchTrace(NodeContext context, IEnumerable<WaitingWrite> writes)
-    {
-        _context = context;
-        _writes = writes;
-        _orderedAt = context.Time.GetUtcNow();
-    }
 
     /// <summary>Begins to record a batch. Returns <see langword="null"/> if none of its writes is traced.</summary>
     public static BatchTrace? Start(NodeContext context, IEnumerable<WaitingWrite> writes) =>
         writes.Any(static write => write.Trace is not null) ? new BatchTrace(context, writes) : null;
 
     /// <summary>Records that this master has persisted the batch.</summary>
-    public void OnPersisted() => _persistedAt = _context.Time.GetUtcNow();
+    public void OnPersisted() => _persistedAt = context.Time.GetUtcNow();
 
     /// <summary>Records that the other master has persisted the batch.</summary>
-    public void OnPersistedByOther() => _persistedByOtherAt ??= _context.Time.GetUtcNow();
+    public void OnPersistedByOther() => _persistedByOtherAt ??= context.Time.GetUtcNow();
 
     /// <summary>Adds the steps to the traces, after the batch was applied.</summary>
     /// <param name="otherMaster">
@@ -38,8 +29,8 @@ internal sealed class BatchTrace
     /// </param>
     public void End(string? otherMaster)
     {
-        DateTimeOffset now = _context.Time.GetUtcNow();
-        string self = _context.Self.Name;
+        DateTimeOffset now = context.Time.GetUtcNow();
+        string self = context.Self.Name;
         DateTimeOffset persistedAt = _persistedAt ?? now;
 
         // The batch was committed when the slower of the two masters had persisted it.
@@ -49,7 +40,7 @@ internal sealed class BatchTrace
             committedAt = _persistedByOtherAt.Value;
         }
 
-        foreach (WaitingWrite write in _writes)
+        foreach (WaitingWrite write in writes)
         {
             if (write.Trace is not { } trace)
             {

@@ -277,10 +277,7 @@ internal sealed class PrimaryRole
     {
         MasterView current = View;
         MasterView? stored = await _context.CallRegistryAsync(static registry => registry.ReadAsync());
-        if (stored is not null)
-        {
-            _roleManager.Views.Adopt(stored);
-        }
+        _roleManager.Views.Adopt(stored);
 
         return stored?.Epoch == current.Epoch;
     }
@@ -298,10 +295,8 @@ internal sealed class PrimaryRole
     {
         while (!HasEnded && !HasStoreFailed && View == current && NewestView == current && isWanted())
         {
-            if (await _context.CallRegistryAsync(ask) is { } stored)
-            {
-                _roleManager.Views.Adopt(stored);
-            }
+            MasterView? stored = await _context.CallRegistryAsync(ask);
+            _roleManager.Views.Adopt(stored);
 
             if (NewestView == current)
             {

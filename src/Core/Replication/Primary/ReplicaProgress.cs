@@ -105,8 +105,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         var request = new ConfirmRequest(view, peer);
         MasterReply? reply = await context.CallAsync(
             peer.Name,
-            transport => transport.Peer(peer.Name).ConfirmEpochAsync(request),
-            context.Settings.ReplyTimeout
+            transport => transport.Peer(peer.Name).ConfirmEpochAsync(request)
         );
         if (reply is { Granted: true })
         {
@@ -335,8 +334,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         var request = new AlignRequest(view, link.Peer, primary.Log.Epochs, primary.Log.Last);
         ReplicateReply? reply = await context.CallAsync(
             link.Peer.Name,
-            transport => transport.Peer(link.Peer.Name).AlignAsync(request),
-            context.Settings.ReplyTimeout
+            transport => transport.Peer(link.Peer.Name).AlignAsync(request)
         );
         if (!IsCurrent(link))
         {

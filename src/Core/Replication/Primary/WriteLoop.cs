@@ -427,7 +427,7 @@ internal sealed class WriteLoop(
 
             if (!becomesSlow || !_queue.TryAdd(write))
             {
-                _queue.PutBack([write]);
+                _queue.PutBack(write);
             }
         }
     }

@@ -86,14 +86,8 @@ internal sealed class WriteQueue
         return true;
     }
 
-    /// <summary>Puts back writes that did not fit into their batch. They form the next batch.</summary>
-    public void PutBack(IEnumerable<WaitingWrite> writes)
-    {
-        foreach (WaitingWrite write in writes)
-        {
-            _putBack.Enqueue(write);
-        }
-    }
+    /// <summary>Puts back a write that did not fit into its batch. Such writes form the next batch.</summary>
+    public void PutBack(WaitingWrite write) => _putBack.Enqueue(write);
 
     /// <summary>Takes the writes of the next batch.</summary>
     public List<WaitingWrite> TakeBatch(bool takesSlowWrite = true)

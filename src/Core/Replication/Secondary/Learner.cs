@@ -85,7 +85,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         SyncStartReply? reply = await CallPrimaryAsync(primary => primary.StartSyncAsync(request));
         if (reply is null || reply.Kind == SyncKind.Refused)
         {
-            AdoptIfAny(reply?.View);
+            roleManager.Views.Adopt(reply?.View);
             return null;
         }
 
@@ -128,7 +128,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             SyncPageReply? reply = await request;
             if (reply?.Page is not { } page)
             {
-                AdoptIfAny(reply?.View);
+                roleManager.Views.Adopt(reply?.View);
                 return null;
             }
 
@@ -198,7 +198,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
 
             if (reply.Page is not { } page)
             {
-                AdoptIfAny(reply.View);
+                roleManager.Views.Adopt(reply.View);
                 return false;
             }
 
@@ -239,7 +239,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         MasterReply? reply = await CallPrimaryAsync(primary => primary.StartStreamAsync(request));
         if (reply is not { Granted: true })
         {
-            AdoptIfAny(reply?.View);
+            roleManager.Views.Adopt(reply?.View);
             return;
         }
 
@@ -257,7 +257,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             MasterReply? check = await CallPrimaryAsync(primary => primary.CheckStreamAsync(request));
             if (check is { Granted: false })
             {
-                AdoptIfAny(check.View);
+                roleManager.Views.Adopt(check.View);
                 return;
             }
         }
@@ -274,18 +274,5 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
 
     // Calls the primary without a relay, because a learner that the primary cannot reach must not join the in-sync set.
     private Task<T?> CallPrimaryAsync<T>(Func<IPeer, Task<T>> call)
-        where T : class =>
-        context.CallAsync(
-            view.Primary.Name,
-            transport => call(transport.Peer(view.Primary.Name)),
-            context.Settings.ReplyTimeout
-        );
-
-    private void AdoptIfAny(MasterView? newer)
-    {
-        if (newer is not null)
-        {
-            roleManager.Views.Adopt(newer);
-        }
-    }
+        where T : class => context.CallAsync(view.Primary.Name, transport => call(transport.Peer(view.Primary.Name)));
 }

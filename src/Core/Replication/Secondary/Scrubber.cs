@@ -121,9 +121,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
             context.Log.Differs(view.Primary.Name, ownDigest.Position);
             context.Events.Differs(view.Primary.Name);
             RequestPass();
-            context.RunInBackground(
-                context.CallAsync(view.Primary.Name, static peer => peer.ScrubAsync(), context.Settings.ReplyTimeout)
-            );
+            context.RunInBackground(context.CallAsync(view.Primary.Name, static peer => peer.ScrubAsync()));
         }
     }
 
@@ -216,11 +214,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
                 continue;
             }
 
-            PingReply? reply = await context.CallAsync(
-                master.Name,
-                static peer => peer.PingAsync(write: false),
-                context.Settings.ReplyTimeout
-            );
+            PingReply? reply = await context.CallAsync(master.Name, static peer => peer.PingAsync(write: false));
             if (reply is null || reply.Id != master || reply.IsLeaving)
             {
                 continue;

@@ -142,7 +142,7 @@ public sealed partial class ConnectionGuard(
         }
         catch (Exception exception) when (!opening.IsOpen && IsConnectionError(exception))
         {
-            opening.SetProblem(opening.Problem ?? DescribeFailure(opening, exception));
+            opening.Problem ??= DescribeFailure(opening, exception);
         }
         finally
         {
@@ -191,7 +191,7 @@ public sealed partial class ConnectionGuard(
                     .GroupBy(static pending => AddressOf(pending.Connection))
                     .MaxBy(static group => group.Count())!;
                 dropped = ofBusiestAddress.First();
-                dropped.SetProblem("had too many unfinished handshakes");
+                dropped.Problem = "had too many unfinished handshakes";
                 _pending.Remove(dropped);
             }
         }

@@ -34,13 +34,10 @@ internal sealed class OpeningConnection : IDisposable
     /// The reason why the peer was refused, if known. The text has no subject, as in "has another cluster key", because
     /// <see cref="ConnectionGuard"/> logs it after the word "it".
     /// </summary>
-    public string? Problem { get; private set; }
+    public string? Problem { get; set; }
 
     /// <summary>Returns the feature of a connection that is being opened.</summary>
     public static OpeningConnection Of(ConnectionContext connection) => connection.Features.Get<OpeningConnection>()!;
-
-    /// <summary>Sets <see cref="Problem"/>.</summary>
-    public void SetProblem(string problem) => Problem = problem;
 
     /// <summary>Ends the timeout, because the connection is open.</summary>
     public void Complete()

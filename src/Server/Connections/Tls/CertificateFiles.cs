@@ -31,7 +31,17 @@ public sealed class CertificateFiles : WatchedFiles
     private readonly TimeProvider _time;
     private volatile Loaded _loaded = null!; // set by LoadFirst
 
-    private CertificateFiles(SettingFile certificate, SettingFile key, SettingFile? authorities, TimeProvider time)
+    /// <summary>Opens the files. An expired certificate is accepted, because the process has no better one.</summary>
+    /// <param name="certificate">The certificate. Its intermediate certificates can follow it.</param>
+    /// <param name="key">
+    /// The private key, without a passphrase. One file may hold both the certificate and the key.
+    /// </param>
+    /// <param name="authorities">The CAs of peers.</param>
+    /// <param name="time">The clock.</param>
+    /// <exception cref="InvalidDataException">
+    /// A file is invalid. The message is a sentence without a final period.
+    /// </exception>
+    public CertificateFiles(SettingFile certificate, SettingFile key, SettingFile? authorities, TimeProvider time)
         : base(authorities is null ? [certificate, key] : [certificate, key, authorities], key, MaxBytes)
     {
         _certificateFile = certificate;
@@ -69,23 +79,6 @@ public sealed class CertificateFiles : WatchedFiles
         $"new connections use the new certificate, which is valid until {ExpiryDate}";
 
     private string ExpiryDate => FormatDate(Current.TargetCertificate.NotAfter);
-
-    /// <summary>Opens the files. An expired certificate is accepted, because the process has no better one.</summary>
-    /// <param name="certificate">The certificate. Its intermediate certificates can follow it.</param>
-    /// <param name="key">
-    /// The private key, without a passphrase. One file may hold both the certificate and the key.
-    /// </param>
-    /// <param name="authorities">The CAs of peers.</param>
-    /// <param name="time">The clock; by default the system's.</param>
-    /// <exception cref="InvalidDataException">
-    /// A file is invalid. The message is a sentence without a final period.
-    /// </exception>
-    public static CertificateFiles Open(
-        SettingFile certificate,
-        SettingFile key,
-        SettingFile? authorities = null,
-        TimeProvider? time = null
-    ) => new(certificate, key, authorities, time ?? TimeProvider.System);
 
     /// <summary>
     /// Checks the certificate of a peer against the CAs, for the validation callback of a handshake. Host names are not

@@ -27,8 +27,19 @@ public static class TlsHandshakes
             // refuse the client.
             AllowTlsResume = !files.HasAuthorities,
             CertificateChainPolicy = OfflinePolicy(),
-            RemoteCertificateValidationCallback = files.HasAuthorities ? CreateValidator(files, onRefused) : null,
+            RemoteCertificateValidationCallback = files.HasAuthorities ? IsTrusted : null,
         };
+
+        bool IsTrusted(object sender, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
+        {
+            if (files.FindPeerProblem(certificate, chain) is not { } problem)
+            {
+                return true;
+            }
+
+            onRefused(problem);
+            return false;
+        }
     }
 
     /// <summary>
@@ -41,20 +52,5 @@ public static class TlsHandshakes
             TrustMode = X509ChainTrustMode.CustomRootTrust,
             RevocationMode = X509RevocationMode.NoCheck,
             DisableCertificateDownloads = true,
-        };
-
-    private static RemoteCertificateValidationCallback CreateValidator(
-        CertificateFiles files,
-        Action<string> onRefused
-    ) =>
-        (_, certificate, chain, _) =>
-        {
-            if (files.FindPeerProblem(certificate, chain) is not { } problem)
-            {
-                return true;
-            }
-
-            onRefused(problem);
-            return false;
         };
 }

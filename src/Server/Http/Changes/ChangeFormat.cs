@@ -14,7 +14,7 @@ namespace Diststore.Server.Http.Changes;
 /// Formats changes as server-sent events (WHATWG HTML, section 9.2) or as lines of JSON. The <i>id</i> of a change is
 /// its resume token.
 /// </summary>
-internal sealed class ChangeFormat
+internal sealed class ChangeFormat(bool isServerSentEvents)
 {
     // A value is encoded in pieces of this size. The Base64 of one piece exactly fills a chunk of a ChunkedBuffer. The
     // size is a multiple of three, so a piece needs no padding, and the Base64 of the pieces can be concatenated.
@@ -23,23 +23,7 @@ internal sealed class ChangeFormat
     private static readonly ReadOnlyMemory<byte> ValueBegins = ",\"value\":\""u8.ToArray();
     private static readonly ReadOnlyMemory<byte> ValueEnds = "\"}"u8.ToArray();
 
-    private readonly bool _isServerSentEvents;
-    private readonly ReadOnlyMemory<byte> _terminator;
-
-    private ChangeFormat(bool isServerSentEvents)
-    {
-        _isServerSentEvents = isServerSentEvents;
-        if (isServerSentEvents)
-        {
-            Gone = "event: gone\ndata: {\"gone\":true}\n\n"u8.ToArray();
-            _terminator = "\n\n"u8.ToArray();
-        }
-        else
-        {
-            Gone = "{\"gone\":true}\n"u8.ToArray();
-            _terminator = "\n"u8.ToArray();
-        }
-    }
+    private readonly ReadOnlyMemory<byte> _terminator = Encoding.ASCII.GetBytes(isServerSentEvents ? "\n\n" : "\n");
 
     /// <summary>Server-sent events.</summary>
     public static ChangeFormat Events { get; } = new(isServerSentEvents: true);
@@ -48,10 +32,11 @@ internal sealed class ChangeFormat
     public static ChangeFormat Lines { get; } = new(isServerSentEvents: false);
 
     /// <summary>The media type.</summary>
-    public string ContentType => _isServerSentEvents ? "text/event-stream" : "application/x-ndjson";
+    public string ContentType => isServerSentEvents ? "text/event-stream" : "application/x-ndjson";
 
     /// <summary>The message that ends a stream whose position is no longer available.</summary>
-    public ReadOnlyMemory<byte> Gone { get; }
+    public ReadOnlyMemory<byte> Gone { get; } =
+        Encoding.ASCII.GetBytes(isServerSentEvents ? "event: gone\ndata: {\"gone\":true}\n\n" : "{\"gone\":true}\n");
 
     /// <summary>
     /// Returns the format for a request: <see cref="Events"/> if the <c>Accept</c> header names that format and does
@@ -89,7 +74,7 @@ internal sealed class ChangeFormat
     public byte[] Heartbeat(ResumeToken scanned)
     {
         string text;
-        if (_isServerSentEvents)
+        if (isServerSentEvents)
         {
             text = scanned.IsStart ? ": \n\n" : $"id: {scanned}\n\n";
         }
@@ -107,7 +92,7 @@ internal sealed class ChangeFormat
     public void Write(IBufferWriter<byte> writer, EntryHead entry, byte[]? value, ResumeToken changeId)
     {
         string id = changeId.ToString();
-        if (_isServerSentEvents)
+        if (isServerSentEvents)
         {
             string eventType = entry.IsTombstone ? "delete" : "put";
             writer.Write(Encoding.ASCII.GetBytes($"id: {id}\nevent: {eventType}\ndata: "));

@@ -12,8 +12,6 @@ internal sealed class ChangeSource(
     CancellationToken cancellationToken
 )
 {
-    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
-
     /// <summary>
     /// The position after which the next read begins. Normally this is the position of the last change that was sent.
     /// The position is later if the log was scanned further without a change for this stream.
@@ -77,10 +75,6 @@ internal sealed class ChangeSource(
         );
         return listing.IsAvailable ? listing.Position : new LogPosition(long.MaxValue, long.MaxValue);
     }
-
-    /// <summary>Waits before a retry, or until the stream ends.</summary>
-    public async Task PauseAsync(TimeProvider time) =>
-        await Task.Delay(RetryPause, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     // result.ReadAt is the applied position at the time of the read. result.Through is the position up to which the
     // read scanned.

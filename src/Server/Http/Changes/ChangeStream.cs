@@ -21,6 +21,7 @@ internal sealed partial class ChangeStream(
     private static readonly TimeSpan MinWait = TimeSpan.FromMilliseconds(50);
 
     private static readonly TimeSpan MinTimeout = TimeSpan.FromMilliseconds(1);
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
     /// <summary>
     /// Sends changes up to <paramref name="until"/>. If <paramref name="until"/> is null, the stream is live: it runs
@@ -88,7 +89,8 @@ internal sealed partial class ChangeStream(
             if (hasFailed || returnedWithoutProgress)
             {
                 // Without this pause, the stream would read in a busy loop.
-                await source.PauseAsync(time);
+                await Task.Delay(RetryPause, time, cancellationToken)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
             wait = isLive ? ChangesQuery.MaxWait : TimeSpan.Zero;

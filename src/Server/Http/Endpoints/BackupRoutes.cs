@@ -14,18 +14,14 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
     // hold its snapshot forever.
     private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(20);
 
-    public Task InvokeAsync(HttpContext context, RequestTarget target)
+    public async Task InvokeAsync(HttpContext context, RequestTarget target)
     {
         if (!target.HasNoParameters(out string? problem))
         {
-            return Problems.WriteBadRequestAsync(context, problem);
+            await Problems.WriteBadRequestAsync(context, problem);
+            return;
         }
 
-        return BackUpAsync(context);
-    }
-
-    private async Task BackUpAsync(HttpContext context)
-    {
         // This call gets no cancellation token. After a cancellation, the master could have started a backup whose id
         // never arrives here. Without the id, EndBackupAsync could not end that backup.
         BackupStart start = await nodes.StartBackupAsync();

@@ -232,42 +232,8 @@ internal sealed partial class ChangeRoutes(
             return;
         }
 
-        await StreamAsync(context, source, first.Node, isLive, cancellationToken);
-    }
-
-    // Returns null if the read has succeeded.
-    private static ApiProblem? ToProblem(ChangesResult result) =>
-        result.Outcome switch
-        {
-            ChangesOutcome.Gone => new ApiProblem(
-                StatusCodes.Status410Gone,
-                ProblemType.Gone,
-                result.Detail ?? "the position is too old or belongs to another history; list the keys again",
-                Node: result.Node
-            ),
-            ChangesOutcome.Unavailable => ApiProblem.Unavailable(
-                ProblemType.ReadUnavailable,
-                result.Detail ?? "no primary responds",
-                result.Node
-            ),
-            ChangesOutcome.Busy => ApiProblem.Unavailable(
-                ProblemType.Busy,
-                result.Detail ?? "too many reads of changes are running",
-                result.Node
-            ),
-            _ => null,
-        };
-
-    private async Task StreamAsync(
-        HttpContext context,
-        ChangeSource source,
-        string node,
-        bool isLive,
-        CancellationToken cancellationToken
-    )
-    {
         ChangeFormat format = ChangeFormat.Of(context.Request);
-        ResponseWriter.SetStreamHeaders(context, format.ContentType, node);
+        ResponseWriter.SetStreamHeaders(context, format.ContentType, first.Node);
         if (context.Request.IsHead())
         {
             return;
@@ -302,6 +268,29 @@ internal sealed partial class ChangeRoutes(
             context.Abort();
         }
     }
+
+    // Returns null if the read has succeeded.
+    private static ApiProblem? ToProblem(ChangesResult result) =>
+        result.Outcome switch
+        {
+            ChangesOutcome.Gone => new ApiProblem(
+                StatusCodes.Status410Gone,
+                ProblemType.Gone,
+                result.Detail ?? "the position is too old or belongs to another history; list the keys again",
+                Node: result.Node
+            ),
+            ChangesOutcome.Unavailable => ApiProblem.Unavailable(
+                ProblemType.ReadUnavailable,
+                result.Detail ?? "no primary responds",
+                result.Node
+            ),
+            ChangesOutcome.Busy => ApiProblem.Unavailable(
+                ProblemType.Busy,
+                result.Detail ?? "too many reads of changes are running",
+                result.Node
+            ),
+            _ => null,
+        };
 
     [LoggerMessage(
         1001,

@@ -11,21 +11,17 @@ internal sealed class EventRoutes(IClusterEvents events)
 {
     private const int DefaultLimit = 100;
 
-    public Task InvokeAsync(HttpContext context, RequestTarget target)
+    public async Task InvokeAsync(HttpContext context, RequestTarget target)
     {
         if (
             !target.TryGetParameter("limit", out string? limitText, out string? problem)
             || !LimitParameter.TryParse(limitText, DefaultLimit, IClusterEvents.MaxEvents, out int limit, out problem)
         )
         {
-            return Problems.WriteBadRequestAsync(context, problem);
+            await Problems.WriteBadRequestAsync(context, problem);
+            return;
         }
 
-        return ShowAsync(context, limit);
-    }
-
-    private async Task ShowAsync(HttpContext context, int limit)
-    {
         EventList latest = await events.GetEventsAsync(limit, context.RequestAborted);
         bool hasNodeAnswered = latest.Node.Length > 0;
         if (!hasNodeAnswered)

@@ -57,7 +57,7 @@ internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
         }
         else if (condition.IfMatch is { } ifMatch && !ifMatch.Matches(version))
         {
-            await Problems.WriteAsync(context, ApiProblem.ConditionFailed(result.Node) with { Read = result });
+            await Problems.WriteAsync(context, ApiProblem.ConditionFailed with { Read = result });
         }
         else
         {

@@ -130,13 +130,7 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
     {
         HttpRequest request = context.Request;
         using MemoryLease lease = memory.OpenForBody(request.ContentLength);
-        if (RequestBody.ProblemWithHeaders(request) is { } badHeaders)
-        {
-            await Problems.WriteAsync(context, badHeaders);
-            return;
-        }
-
-        (byte[]? value, ApiProblem? error) = await RequestBody.ReadAsync(request, options.MaxValueBytes, lease);
+        (byte[]? value, ApiProblem? error) = await RequestBody.ReadValueAsync(request, options.MaxValueBytes, lease);
         if (value is null)
         {
             await Problems.WriteAsync(context, error!);

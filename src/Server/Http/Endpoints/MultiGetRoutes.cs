@@ -35,7 +35,7 @@ internal sealed class MultiGetRoutes(
 
     private readonly ReadResponseWriter _responses = new(options);
 
-    public Task InvokeAsync(HttpContext context, RequestTarget target)
+    public async Task InvokeAsync(HttpContext context, RequestTarget target)
     {
         IHeaderDictionary headers = context.Request.Headers;
         if (
@@ -48,14 +48,10 @@ internal sealed class MultiGetRoutes(
             )
         )
         {
-            return Problems.WriteBadRequestAsync(context, problem);
+            await Problems.WriteBadRequestAsync(context, problem);
+            return;
         }
 
-        return ParseAndReadAsync(context, readOptions);
-    }
-
-    private async Task ParseAndReadAsync(HttpContext context, ReadOptions readOptions)
-    {
         string[]? keys = null;
         using (MemoryLease lease = memory.OpenForBody(context.Request.ContentLength))
         {

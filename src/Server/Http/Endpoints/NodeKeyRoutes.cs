@@ -44,18 +44,14 @@ internal sealed class NodeKeyRoutes(
 
     private int _openListings; // interlocked
 
-    public Task InvokeAsync(HttpContext context, RequestTarget target)
+    public async Task InvokeAsync(HttpContext context, RequestTarget target)
     {
         if (!target.TryGetParameter("node", out string? node, out string? problem))
         {
-            return Problems.WriteBadRequestAsync(context, problem);
+            await Problems.WriteBadRequestAsync(context, problem);
+            return;
         }
 
-        return ServeWithinLimitAsync(context, node);
-    }
-
-    private async Task ServeWithinLimitAsync(HttpContext context, string? node)
-    {
         try
         {
             if (Interlocked.Increment(ref _openListings) > options.MaxNodeListings)
@@ -123,17 +119,7 @@ internal sealed class NodeKeyRoutes(
     )
     {
         string? prefix = RequestAccess.PrefixOf(context);
-        KeysResult page;
-        bool isFirstPage = start.After is null;
-        if (isFirstPage)
-        {
-            page = await ReadAsync(start.Node, after: null, prefix, cancellationToken);
-        }
-        else
-        {
-            page = await ReadWithRetriesAsync(start.Node, start.After!, prefix, cancellationToken);
-        }
-
+        KeysResult page = await ReadWithRetriesAsync(start, prefix, cancellationToken);
         if (page.Outcome != KeysOutcome.Page)
         {
             // If the response has started, Problems.WriteAsync aborts the connection.
@@ -141,6 +127,7 @@ internal sealed class NodeKeyRoutes(
             return null;
         }
 
+        bool isFirstPage = start.After is null;
         if (isFirstPage)
         {
             ResponseWriter.SetStreamHeaders(context, KnownHeaders.PlainText!, page.Node);
@@ -188,25 +175,27 @@ internal sealed class NodeKeyRoutes(
         await sink.FlushAsync();
     }
 
-    // Reads a page after the first one, and retries while the node is busy. The response has already started, so a
-    // failed read would abort the connection. Without retries, new listings that make the node busy could break the
-    // listings that are under way.
+    // Reads a page. After the first page, retries while the node is busy. The response has then started, so a failed
+    // read would abort the connection. Without retries, new listings that make the node busy could break the listings
+    // that are under way.
     private async ValueTask<KeysResult> ReadWithRetriesAsync(
-        string? node,
-        string after,
+        PageStart start,
         string? prefix,
         CancellationToken cancellationToken
     )
     {
         long started = time.GetTimestamp();
-        KeysResult page = await ReadAsync(node, after, prefix, cancellationToken);
-        while (page.Outcome == KeysOutcome.Busy && time.GetElapsedTime(started) < options.NodeListingRetryTime)
+        while (true)
         {
-            await Task.Delay(BusyPause, time, cancellationToken);
-            page = await ReadAsync(node, after, prefix, cancellationToken);
-        }
+            KeysResult page = await ReadAsync(start.Node, start.After, prefix, cancellationToken);
+            bool mayRetry = start.After is not null && time.GetElapsedTime(started) < options.NodeListingRetryTime;
+            if (page.Outcome != KeysOutcome.Busy || !mayRetry)
+            {
+                return page;
+            }
 
-        return page;
+            await Task.Delay(BusyPause, time, cancellationToken);
+        }
     }
 
     // Reads a page. "prefix" is the key prefix to which the request's bearer token is limited, or null. If there is a

@@ -111,19 +111,22 @@ internal sealed class PlainRoutes(
     }
 
     /// <summary>Handles <c>DELETE /local/{key}</c>.</summary>
-    public Task DeleteLocalAsync(HttpContext context, RequestTarget target)
+    public async Task DeleteLocalAsync(HttpContext context, RequestTarget target)
     {
         if (!TryGetKeyAndNode(target, out string key, out string? node, out string? problem))
         {
-            return Problems.WriteBadRequestAsync(context, problem);
+            await Problems.WriteBadRequestAsync(context, problem);
+            return;
         }
 
         if (RequestBody.ProblemWithCondition(context.Request.Headers) is { } error)
         {
-            return Problems.WriteAsync(context, error);
+            await Problems.WriteAsync(context, error);
+            return;
         }
 
-        return DeleteLocalAsync(context, key, node);
+        WriteResult result = await nodes.DeleteLocalAsync(node, key);
+        await ResponseWriter.WriteAsync(context, result, node, WriteNoContentAsync);
     }
 
     private static bool TryGetKeyAndNode(
@@ -137,12 +140,6 @@ internal sealed class PlainRoutes(
         return target.TryGetKey(out key, out problem) && target.TryGetParameter("node", out node, out problem);
     }
 
-    private async Task DeleteLocalAsync(HttpContext context, string key, string? node)
-    {
-        WriteResult result = await nodes.DeleteLocalAsync(node, key);
-        await ResponseWriter.WriteAsync(context, result, node, WriteNoContentAsync);
-    }
-
     private async Task StoreBodyAsync(
         HttpContext context,
         string key,
@@ -153,15 +150,13 @@ internal sealed class PlainRoutes(
     {
         HttpRequest request = context.Request;
         using MemoryLease lease = memory.OpenForBody(request.ContentLength);
-        ApiProblem? error = RequestBody.ProblemWithCondition(request.Headers)
-            ?? RequestBody.ProblemWithHeaders(request);
-        if (error is not null)
+        if (RequestBody.ProblemWithCondition(request.Headers) is { } badHeaders)
         {
-            await Problems.WriteAsync(context, error);
+            await Problems.WriteAsync(context, badHeaders);
             return;
         }
 
-        (byte[]? value, error) = await RequestBody.ReadAsync(request, options.MaxValueBytes, lease);
+        (byte[]? value, ApiProblem? error) = await RequestBody.ReadValueAsync(request, options.MaxValueBytes, lease);
         if (value is null)
         {
             await Problems.WriteAsync(context, error!);

@@ -1,4 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using Diststore.Core.Model;
 using Diststore.Server.Http.Authorization;
@@ -22,44 +21,28 @@ internal sealed class PrefixDeleteRoutes(IDiststore diststore)
         }
 
         Span<string?> parameters = [null, null, null];
+        if (!target.TryGetParameters(["prefix", "all", "limit"], parameters, out string? problem))
+        {
+            return Problems.WriteBadRequestAsync(context, problem);
+        }
+
+        string? prefix = parameters[0];
+        problem = ProblemWithSelection(prefix, all: parameters[1]);
         if (
-            !target.TryGetParameters(["prefix", "all", "limit"], parameters, out string? problem)
-            || !TryRead(parameters[0], parameters[1], parameters[2], out PrefixDelete? delete, out problem)
+            problem is not null
+            || !LimitParameter.TryParse(parameters[2], DefaultLimit, PrefixDelete.MaxLimit, out int limit, out problem)
         )
         {
             return Problems.WriteBadRequestAsync(context, problem);
         }
 
+        var delete = new PrefixDelete(prefix ?? "", limit);
         if (RequestAccess.ProblemWithDeletion(context, delete.Prefix) is { } denied)
         {
             return Problems.WriteAsync(context, denied);
         }
 
         return DeleteAsync(context, delete);
-    }
-
-    private static bool TryRead(
-        string? prefix,
-        string? all,
-        string? limit,
-        [NotNullWhen(true)] out PrefixDelete? delete,
-        [NotNullWhen(false)] out string? problem
-    )
-    {
-        delete = null;
-        problem = ProblemWithSelection(prefix, all);
-        if (problem is not null)
-        {
-            return false;
-        }
-
-        if (!LimitParameter.TryParse(limit, DefaultLimit, PrefixDelete.MaxLimit, out int maxKeys, out problem))
-        {
-            return false;
-        }
-
-        delete = new PrefixDelete(prefix ?? "", maxKeys);
-        return true;
     }
 
     // A request deletes all keys only with all=yes, and never because its prefix is empty.

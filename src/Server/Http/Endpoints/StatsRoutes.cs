@@ -15,33 +15,31 @@ internal sealed class StatsRoutes(IClusterStats cluster)
 
     private readonly SharedBody<ClusterStats> _statsBody = new(StatsToJson);
 
-    public Task ShowStatsAsync(HttpContext context, RequestTarget target)
+    public async Task ShowStatsAsync(HttpContext context, RequestTarget target)
     {
         if (!target.HasNoParameters(out string? problem))
         {
-            return Problems.WriteBadRequestAsync(context, problem);
+            await Problems.WriteBadRequestAsync(context, problem);
+            return;
         }
 
-        return ShowStatsAsync(context);
+        ClusterStats stats = await cluster.GetStatsAsync();
+        await RespondAsync(context, stats.Node, () => _statsBody.Get(stats));
     }
 
-    public Task ShowHotKeysAsync(HttpContext context, RequestTarget target)
+    public async Task ShowHotKeysAsync(HttpContext context, RequestTarget target)
     {
         if (
             !target.TryGetParameter("limit", out string? limitText, out string? problem)
             || !LimitParameter.TryParse(limitText, DefaultLimit, HotKeys.MaxKeys, out int limit, out problem)
         )
         {
-            return Problems.WriteBadRequestAsync(context, problem);
+            await Problems.WriteBadRequestAsync(context, problem);
+            return;
         }
 
-        return ShowHotKeysAsync(context, limit);
-    }
-
-    private async Task ShowStatsAsync(HttpContext context)
-    {
-        ClusterStats stats = await cluster.GetStatsAsync();
-        await RespondAsync(context, stats.Node, () => _statsBody.Get(stats));
+        HotKeys hot = await cluster.GetHotKeysAsync();
+        await RespondAsync(context, hot.Node, () => HotKeysToJson(hot, limit));
     }
 
     private static byte[] StatsToJson(ClusterStats stats)
@@ -74,12 +72,6 @@ internal sealed class StatsRoutes(IClusterStats cluster)
 
     private static SyncEstimate Rounded(SyncEstimate sync) =>
         new(Math.Round(sync.Done, 3), sync.SecondsLeft is { } left ? Math.Ceiling(left) : null);
-
-    private async Task ShowHotKeysAsync(HttpContext context, int limit)
-    {
-        HotKeys hot = await cluster.GetHotKeysAsync();
-        await RespondAsync(context, hot.Node, () => HotKeysToJson(hot, limit));
-    }
 
     private static byte[] HotKeysToJson(HotKeys hot, int limit)
     {

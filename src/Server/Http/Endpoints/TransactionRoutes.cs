@@ -14,21 +14,17 @@ namespace Diststore.Server.Http.Endpoints;
 /// <summary><c>POST /v1/transaction</c>: applies several operations atomically if all conditions hold.</summary>
 internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions options, MemoryLimiter memory)
 {
-    public Task InvokeAsync(HttpContext context, RequestTarget target)
+    public async Task InvokeAsync(HttpContext context, RequestTarget target)
     {
         if (
             !target.HasNoParameters(out string? problem)
             || !IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)
         )
         {
-            return Problems.WriteBadRequestAsync(context, problem);
+            await Problems.WriteBadRequestAsync(context, problem);
+            return;
         }
 
-        return ExecuteAsync(context, idempotencyKey);
-    }
-
-    private async Task ExecuteAsync(HttpContext context, string? idempotencyKey)
-    {
         using MemoryLease lease = memory.OpenForBody(context.Request.ContentLength);
         (byte[]? body, ApiProblem? error) = await JsonBody.ReadAsync(context.Request, lease);
         if (body is null)
@@ -75,10 +71,13 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
     {
         if (result.Outcome == WriteOutcome.ConditionFailed)
         {
-            return Problems.WriteAsync(
-                context,
-                ApiProblem.TransactionConditionsFailed(result.Node, result.Failed ?? [])
-            );
+            ApiProblem problem = ApiProblem.ConditionFailed with
+            {
+                Detail = "a condition of the transaction is not met; nothing was done",
+                Node = result.Node,
+                Failed = result.Failed ?? [],
+            };
+            return Problems.WriteAsync(context, problem);
         }
 
         return ResponseWriter.WriteAsync(context, result, requestedNode: null, WriteResultsAsync);

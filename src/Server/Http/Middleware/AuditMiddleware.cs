@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Net;
-using System.Text;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Access;
 using Diststore.Server.Http.Authorization;
@@ -39,17 +38,8 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
 
     // Replaces spaces, control characters and non-ASCII characters, so that a query cannot forge fields of the audit
     // line.
-    private static string ReplaceInvisible(ReadOnlySpan<char> query)
-    {
-        var text = new StringBuilder(query.Length);
-        foreach (char character in query)
-        {
-            bool isVisible = character is > ' ' and <= '~';
-            text.Append(isVisible ? character : '?');
-        }
-
-        return text.ToString();
-    }
+    private static string ReplaceInvisible(string query) =>
+        string.Concat(query.Select(static character => character is > ' ' and <= '~' ? character : '?'));
 
     private static IReadOnlyList<string> EncodedKeysOf(HttpContext context)
     {
@@ -68,7 +58,7 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
         if (!isRefused && RolePolicies.Of(route) == RoleNames.Admin && !query.IsEmpty)
         {
             // The query is logged too, because the route alone does not show, for example, which node was meant.
-            routeText += $"?{ReplaceInvisible(query)}";
+            routeText += $"?{ReplaceInvisible(query.ToString())}";
         }
 
         string outcome = $"{context.Response.StatusCode}";

@@ -57,8 +57,7 @@ internal sealed partial class ErrorMiddleware(
                 return ApiProblem.Forbidden(exception.Message);
             case StoreFailedException:
                 // The node has logged the failure and is stopping.
-                return new ApiProblem(
-                    StatusCodes.Status503ServiceUnavailable,
+                return ApiProblem.Unavailable(
                     request.IsRead() ? ProblemType.ReadUnavailable : ProblemType.OutcomeUnknown,
                     "this node's store has failed, so the outcome of the request is unknown; ask another node"
                 );

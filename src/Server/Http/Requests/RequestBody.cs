@@ -12,14 +12,22 @@ namespace Diststore.Server.Http.Requests;
 internal static class RequestBody
 {
     /// <summary>
-    /// Reads a body that is the value of an entry. Returns the value or an error. Reserves the value's memory in
-    /// <paramref name="lease"/>.
+    /// Checks the headers of a body that is the value of an entry, and reads it. Returns the value or an error.
+    /// Reserves the value's memory in <paramref name="lease"/>.
     /// </summary>
-    public static ValueTask<(byte[]? Value, ApiProblem? Error)> ReadAsync(
+    public static ValueTask<(byte[]? Value, ApiProblem? Error)> ReadValueAsync(
         HttpRequest request,
         int maxBytes,
         MemoryLease lease
-    ) => ReadAsync(request, maxBytes, lease, ApiProblem.ValueTooLarge(maxBytes));
+    )
+    {
+        if (ProblemWithHeaders(request) is { } badHeaders)
+        {
+            return new((null, badHeaders));
+        }
+
+        return ReadAsync(request, maxBytes, lease, ApiProblem.ValueTooLarge(maxBytes));
+    }
 
     /// <summary>
     /// Returns the bytes of a body, or an error. The error for more than <paramref name="maxBytes"/> is

@@ -74,12 +74,10 @@ internal sealed record ApiProblem(
 
     /// <summary>Returns the error for a JSON body that is too long as a whole.</summary>
     public static ApiProblem BodyTooLarge(int maxBytes) =>
-        new(
-            StatusCodes.Status413PayloadTooLarge,
-            ProblemType.TooLarge,
-            $"the body is longer than the limit of {maxBytes} bytes",
-            ClosesConnection: true
-        );
+        ValueTooLarge(maxBytes) with
+        {
+            Detail = $"the body is longer than the limit of {maxBytes} bytes",
+        };
 
     /// <summary>The error for a request for which the <see cref="MemoryLimiter"/> has too little memory left.</summary>
     public static ApiProblem Busy { get; } =
@@ -100,43 +98,12 @@ internal sealed record ApiProblem(
             ClosesConnection: true
         );
 
-    /// <summary>Returns the error for a request on one key whose conditional header is not met.</summary>
-    public static ApiProblem ConditionFailed(string? node) =>
+    /// <summary>The error for a request on one key whose conditional header is not met.</summary>
+    public static ApiProblem ConditionFailed { get; } =
         new(
             StatusCodes.Status412PreconditionFailed,
             ProblemType.ConditionFailed,
-            "the version of the key does not satisfy If-Match or If-None-Match",
-            Node: node
-        );
-
-    /// <summary>
-    /// Returns the error for a transaction; <paramref name="failed"/> has the indexes of its unmet conditions.
-    /// </summary>
-    public static ApiProblem TransactionConditionsFailed(string? node, int[] failed) =>
-        new(
-            StatusCodes.Status412PreconditionFailed,
-            ProblemType.ConditionFailed,
-            "a condition of the transaction is not met; nothing was done",
-            Node: node,
-            Failed: failed
-        );
-
-    public static ApiProblem IdempotencyKeyReused(string? node) =>
-        new(
-            StatusCodes.Status422UnprocessableEntity,
-            ProblemType.IdempotencyKeyReused,
-            $"this {KnownHeaders.IdempotencyKey} was already used for a different request; nothing was done",
-            Node: node
-        );
-
-    public static ApiProblem OutdatedPosition(string? node, CommittedPosition? position) =>
-        new(
-            StatusCodes.Status409Conflict,
-            ProblemType.OutdatedPosition,
-            $"the {KnownHeaders.IdempotencyPosition} is outdated, so this attempt did nothing; "
-                + "if all earlier attempts were refused too, send the request again with the position of this response",
-            Node: node,
-            Position: position
+            "the version of the key does not satisfy If-Match or If-None-Match"
         );
 
     /// <summary>

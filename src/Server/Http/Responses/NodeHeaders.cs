@@ -83,13 +83,8 @@ internal sealed class NodeHeaders
     private static long CeilingSeconds(TimeSpan timeToLive)
     {
         // The value may have expired since it was read.
-        if (timeToLive <= TimeSpan.Zero)
-        {
-            return 0;
-        }
-
-        long seconds = Math.DivRem(timeToLive.Ticks, TimeSpan.TicksPerSecond, out long remainder);
-        return remainder > 0 ? seconds + 1 : seconds;
+        long ticks = Math.Max(0, timeToLive.Ticks);
+        return (ticks + TimeSpan.TicksPerSecond - 1) / TimeSpan.TicksPerSecond;
     }
 
     private static NodeHeaders Of(string node)

@@ -47,7 +47,12 @@ internal static class ResponseWriter
             return writeSuccess(context, result);
         }
 
-        return Problems.WriteAsync(context, ToProblem(result, requestedNode));
+        if (result.Outcome == WriteOutcome.UnknownNode)
+        {
+            return Problems.WriteAsync(context, ApiProblem.UnknownNode(requestedNode));
+        }
+
+        return Problems.WriteAsync(context, ToProblem(result) with { Node = result.Node });
     }
 
     /// <summary>Writes an error with status 503.</summary>
@@ -108,46 +113,49 @@ internal static class ResponseWriter
         return tooSlow.UnsafeRegister(static state => ((HttpContext)state!).Abort(), context);
     }
 
-    private static ApiProblem ToProblem(in WriteResult result, string? requestedNode) =>
+    private static ApiProblem ToProblem(in WriteResult result) =>
         result.Outcome switch
         {
             WriteOutcome.NotFound => new ApiProblem(
                 StatusCodes.Status404NotFound,
                 ProblemType.NoSuchKey,
-                result.Detail ?? "there is no such key",
-                Node: result.Node
+                result.Detail ?? "there is no such key"
             ),
-            WriteOutcome.ConditionFailed => ApiProblem.ConditionFailed(result.Node),
+            WriteOutcome.ConditionFailed => ApiProblem.ConditionFailed,
             WriteOutcome.OverQuota => new ApiProblem(
                 StatusCodes.Status507InsufficientStorage,
                 ProblemType.OverQuota,
-                $"nothing was stored: {result.Detail ?? "the masters have reached their storage quota"}",
-                Node: result.Node
+                $"nothing was stored: {result.Detail ?? "the masters have reached their storage quota"}"
             ),
             WriteOutcome.Conflict => new ApiProblem(
                 StatusCodes.Status409Conflict,
                 ProblemType.Conflict,
-                $"nothing was done: {result.Detail}",
-                Node: result.Node
+                $"nothing was done: {result.Detail}"
             ),
             WriteOutcome.TooLarge => new ApiProblem(
                 StatusCodes.Status413PayloadTooLarge,
                 ProblemType.TooLarge,
-                $"nothing was done: {result.Detail}",
-                Node: result.Node
+                $"nothing was done: {result.Detail}"
             ),
-            WriteOutcome.IdempotencyKeyReused => ApiProblem.IdempotencyKeyReused(result.Node),
-            WriteOutcome.Outdated => ApiProblem.OutdatedPosition(result.Node, result.Committed),
-            WriteOutcome.UnknownNode => ApiProblem.UnknownNode(requestedNode),
+            WriteOutcome.IdempotencyKeyReused => new ApiProblem(
+                StatusCodes.Status422UnprocessableEntity,
+                ProblemType.IdempotencyKeyReused,
+                $"this {KnownHeaders.IdempotencyKey} was already used for a different request; nothing was done"
+            ),
+            WriteOutcome.Outdated => new ApiProblem(
+                StatusCodes.Status409Conflict,
+                ProblemType.OutdatedPosition,
+                $"the {KnownHeaders.IdempotencyPosition} is outdated, so this attempt did nothing; if all earlier "
+                    + "attempts were refused too, send the request again with the position of this response",
+                Position: result.Committed
+            ),
             WriteOutcome.Unavailable => ApiProblem.Unavailable(
                 ProblemType.NothingDone,
-                $"nothing was done: {result.Detail ?? "no master accepts writes now"}",
-                result.Node
+                $"nothing was done: {result.Detail ?? "no master accepts writes now"}"
             ),
             WriteOutcome.Busy => ApiProblem.Unavailable(
                 ProblemType.Busy,
-                $"nothing was done: {result.Detail ?? "too many writes are waiting"}",
-                result.Node
+                $"nothing was done: {result.Detail ?? "too many writes are waiting"}"
             ),
             _ => UnknownOutcome(result),
         };
@@ -160,7 +168,7 @@ internal static class ResponseWriter
             detail += $": {result.Detail}";
         }
 
-        return ApiProblem.Unavailable(ProblemType.OutcomeUnknown, detail, result.Node);
+        return ApiProblem.Unavailable(ProblemType.OutcomeUnknown, detail);
     }
 
     private static void SetWriteHeaders(HttpContext context, in WriteResult result)
@@ -247,8 +255,7 @@ internal static class ResponseWriter
         bool ignoresMemoryLimit
     )
     {
-        MemoryLimiter? memory = ignoresMemoryLimit ? null : Limiter(context);
-        using MemoryLease? lease = memory is null ? null : MemoryWait.Open(context, memory);
+        using MemoryLease? lease = ignoresMemoryLimit ? null : MemoryWait.Open(context, Limiter(context));
         if (lease is not null && !lease.TryGrowTo(body.Length + BufferedBytes))
         {
             await MemoryWait.RetryOrRejectAsync(context, body.Length + BufferedBytes);
@@ -288,8 +295,8 @@ internal static class ResponseWriter
     // Kestrel buffers the response until the client reads it, so the buffer counts against the memory limit.
     private static async Task ReserveAndWaitForClientAsync(HttpContext context, Task<FlushResult> write)
     {
-        using MemoryLease? lease = Limiter(context)?.Open(MemoryUse.Response);
-        if (lease is not null && !lease.TryAcquire(BufferedBytes))
+        using MemoryLease lease = Limiter(context).Open(MemoryUse.Response);
+        if (!lease.TryAcquire(BufferedBytes))
         {
             // No memory is left for the buffer. The response has started, so it cannot become an error. The abort
             // completes the pending write, so the await below does not hang.
@@ -314,5 +321,6 @@ internal static class ResponseWriter
         return await write;
     }
 
-    private static MemoryLimiter? Limiter(HttpContext context) => context.RequestServices.GetService<MemoryLimiter>();
+    private static MemoryLimiter Limiter(HttpContext context) =>
+        context.RequestServices.GetRequiredService<MemoryLimiter>();
 }

@@ -11,25 +11,15 @@ namespace Diststore.Server.Http.Routing;
 /// A raw request target (RFC 9112, section 3.2), split into path and query. The target is neither decoded nor
 /// normalized: <c>..</c>, <c>//</c> and <c>%2F</c> can be part of a key.
 /// </summary>
-internal readonly struct RequestTarget
+/// <param name="raw">
+/// The whole target. Null in the default value, which <see cref="Of"/> returns for a target that cannot be split.
+/// </param>
+/// <param name="authorityStart">The index at which the authority begins; 0 if the target is only a path.</param>
+/// <param name="pathStart">The index at which the authority ends and the path begins.</param>
+/// <param name="pathEnd">The index of the first question mark, or else the length of the target.</param>
+internal readonly struct RequestTarget(string? raw, int authorityStart, int pathStart, int pathEnd)
 {
-    private const int NoPath = -1;
     private const int MaxPrintedCharacters = 40;
-
-    private readonly string _raw;
-    private readonly int _pathStart; // an index in _raw; NoPath if the target has no path
-    private readonly int _pathEnd;
-    private readonly int _authorityStart; // an index in _raw; 0 if the target has no authority
-    private readonly int _authorityEnd;
-
-    private RequestTarget(string raw, int authorityStart, int authorityEnd, int pathStart, int pathEnd)
-    {
-        _raw = raw;
-        _authorityStart = authorityStart;
-        _authorityEnd = authorityEnd;
-        _pathStart = pathStart;
-        _pathEnd = pathEnd;
-    }
 
     /// <summary>
     /// The index in <see cref="Path"/> at which the key begins; -1 if the route has no key in its path.
@@ -37,43 +27,21 @@ internal readonly struct RequestTarget
     public int KeyStart { get; init; }
 
     /// <summary>The path. It starts with a slash.</summary>
-    public ReadOnlySpan<char> Path
-    {
-        get
-        {
-            // _pathEnd is 0 in the default value of this struct, which RequestTarget.Of returns for a target that
-            // cannot be split.
-            bool hasPath = _pathStart != NoPath && _pathEnd > 0;
-            return hasPath ? _raw.AsSpan(_pathStart, _pathEnd - _pathStart) : "/";
-        }
-    }
+    public ReadOnlySpan<char> Path => pathStart < pathEnd ? raw.AsSpan(pathStart..pathEnd) : "/";
 
     /// <summary>The host and the optional port of an absolute target; empty if the target is only a path.</summary>
     public ReadOnlySpan<char> Authority
     {
         get
         {
-            if (_authorityStart == 0)
-            {
-                return [];
-            }
-
             // Leave out the user information, as in "user@host".
-            ReadOnlySpan<char> authority = _raw.AsSpan(_authorityStart, _authorityEnd - _authorityStart);
+            ReadOnlySpan<char> authority = raw.AsSpan(authorityStart..pathStart);
             return authority[(authority.LastIndexOf('@') + 1)..];
         }
     }
 
     /// <summary>The text after the first question mark.</summary>
-    public ReadOnlySpan<char> Query
-    {
-        get
-        {
-            // _raw is null in the default value of this struct.
-            bool hasQuery = _raw is not null && _pathEnd < _raw.Length;
-            return hasQuery ? _raw.AsSpan(_pathEnd + 1) : [];
-        }
-    }
+    public ReadOnlySpan<char> Query => pathEnd < raw?.Length ? raw.AsSpan(pathEnd + 1) : [];
 
     /// <summary>Returns the target of a request. A target without a path counts as <c>/</c>.</summary>
     public static RequestTarget Of(HttpContext context)
@@ -98,7 +66,6 @@ internal readonly struct RequestTarget
         problem = null;
         int pathStart = 0;
         int authorityStart = 0;
-        int authorityEnd = 0;
         if (!raw.StartsWith('/'))
         {
             // The target must be an absolute URI. A "://" after a question mark is part of the query, and not the end
@@ -112,14 +79,12 @@ internal readonly struct RequestTarget
 
             authorityStart = schemeEnd + "://".Length;
             int authorityLength = raw.AsSpan(authorityStart).IndexOfAny('/', '?');
-            authorityEnd = authorityLength < 0 ? raw.Length : authorityStart + authorityLength;
-            bool hasPath = authorityEnd < raw.Length && raw[authorityEnd] == '/';
-            pathStart = hasPath ? authorityEnd : NoPath;
+            pathStart = authorityLength < 0 ? raw.Length : authorityStart + authorityLength;
         }
 
         int questionMark = raw.IndexOf('?', StringComparison.Ordinal);
         int pathEnd = questionMark < 0 ? raw.Length : questionMark;
-        target = new RequestTarget(raw, authorityStart, authorityEnd, pathStart, pathEnd);
+        target = new RequestTarget(raw, authorityStart, pathStart, pathEnd);
         if (raw.Contains('#', StringComparison.Ordinal))
         {
             problem = "the request target contains a #; write it as %23 in a key or a parameter";

@@ -31,18 +31,15 @@ internal static class Receipts
     public static string IdPrefixOf(int database) => $"{database}/";
 
     /// <summary>Returns the command that deletes a receipt.</summary>
-    public static Command Delete(string id) => InternalCommands.Of(InternalCommands.DeleteRowName, RowOf(id));
+    public static Command Delete(string id) => InternalCommands.Of(InternalCommands.DeleteReceiptName, id);
 
     /// <summary>Returns the command that makes a receipt's work happen now, if the receipt exists.</summary>
-    public static Command PutBack(string id) =>
-        InternalCommands.Of(InternalCommands.DoRowName, RowOf(id)) with
-        {
-            Work = CommandWork.Heavy,
-        };
+    /// <remarks>It names no key, because a gateway may not name internal keys.</remarks>
+    public static Command PutBack(string id) => Command.OfDueRow(RowOf(id)) with { Keys = [] };
 
     /// <summary>Returns the command for <see cref="FlushStep"/>.</summary>
     public static Command Flush(string idPrefix, string keyPrefix, string after) =>
-        InternalCommands.Of(InternalCommands.FlushReceiptsName, RowOf(idPrefix), keyPrefix, after) with
+        InternalCommands.Of(InternalCommands.FlushReceiptsName, idPrefix, keyPrefix, after) with
         {
             Work = CommandWork.Heavy,
         };
@@ -114,9 +111,8 @@ internal static class Receipts
             }
         }
 
-        long added = collection.Items.Count - countBefore;
-        CollectionCommands.SaveIfChanged(collection, added);
-        if (added < items.Count)
+        collection.Save();
+        if (collection.Items.Count - countBefore < items.Count)
         {
             reply.Status($"{Uri.EscapeDataString(key)} has the member again");
         }
@@ -126,10 +122,10 @@ internal static class Receipts
     /// Deletes the next receipts for keys with a prefix. Returns the row after which the next step begins; empty at the
     /// end.
     /// </summary>
-    public static string FlushStep(KeySpace keys, string rowPrefix, string keyPrefix, string after)
+    public static string FlushStep(KeySpace keys, string idPrefix, string keyPrefix, string after)
     {
         long usedBefore = keys.UsedBytes;
-        HeadPage page = keys.Scan(rowPrefix, after.Length == 0 ? null : after, MaxRowsPerFlushStep);
+        HeadPage page = keys.Scan(RowOf(idPrefix), after.Length == 0 ? null : after, MaxRowsPerFlushStep);
         byte[] prefix = Encoding.UTF8.GetBytes(keyPrefix);
         foreach (EntryHead row in page.Heads)
         {
@@ -147,5 +143,6 @@ internal static class Receipts
         return page.Next ?? "";
     }
 
-    private static string RowOf(string id) => InternalKeys.DueRow(TreeId, id);
+    /// <summary>Returns the key of a receipt.</summary>
+    public static string RowOf(string id) => InternalKeys.DueRow(TreeId, id);
 }

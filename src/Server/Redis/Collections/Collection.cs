@@ -9,30 +9,22 @@ namespace Diststore.Server.Redis.Collections;
 /// is a single leaf, the user's key holds them all. Otherwise the key is <em>paged</em>: it holds only a root that
 /// names the trees, and their pages are internal rows. A command must not open a key twice if it changes the key.
 /// </summary>
-internal sealed class Collection
+/// <remarks>A new instance is empty. If it is changed and saved, it replaces the key.</remarks>
+internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int pageBytes)
 {
     // Hashes and sets stay in one entry for longer, so that copies can serve sessions and flags.
     private const int PagesInUnpagedTable = 16;
 
-    private readonly string _key;
-    private readonly PageTree?[] _trees;
+    private readonly PageTree?[] _trees = new PageTree?[CollectionValues.TreeCountOf(kind)];
+    private TopPage[]? _unpagedTops; // null if the key is paged, or does not exist
     private DateTimeOffset? _expiresAt;
 
-    private Collection(KeySpace keys, string key, ValueKind kind, int pageBytes)
-    {
-        Keys = keys;
-        _key = key;
-        Kind = kind;
-        PageBytes = pageBytes;
-        _trees = new PageTree?[CollectionValues.TreeCountOf(kind)];
-    }
+    public KeySpace Keys => keys;
 
-    public KeySpace Keys { get; }
-
-    public ValueKind Kind { get; }
+    public ValueKind Kind => kind;
 
     /// <summary>The size at which a page is split.</summary>
-    public int PageBytes { get; }
+    public int PageBytes => pageBytes;
 
     /// <summary>The id in the keys of the pages; null if the collection is not paged.</summary>
     public string? TreeId { get; private set; }
@@ -69,15 +61,11 @@ internal sealed class Collection
         collection.TreeId = PagedValues.TreeOf(head.ContentType);
         if (collection.TreeId is null)
         {
-            collection.ReadUnpaged(keys.ValueOf(key)!);
+            collection._unpagedTops = ParsedTrees.Read(keys, key, keys.ValueOf(key)!, collection.Parse);
         }
 
         return collection;
     }
-
-    /// <summary>Begins an empty collection that replaces the key when it is saved.</summary>
-    public static Collection Create(KeySpace keys, string key, ValueKind kind, int pageBytes) =>
-        new(keys, key, kind, pageBytes);
 
     /// <summary>Opens the trees of a paged collection without its root, which may have moved.</summary>
     public static Collection OpenTrees(KeySpace keys, string treeId, ValueKind kind, int pageBytes) =>
@@ -88,17 +76,17 @@ internal sealed class Collection
         Enumerable.Range(0, _trees.Length).Select(TreeAt).Sum(tree => tree.MeasureBytes(tree.Top.Page, samples));
 
     /// <summary>Stores a copy with pages of its own under another key, with the same expiry.</summary>
-    public void CopyTo(string key)
+    public void CopyTo(string target)
     {
-        var copy = new Collection(Keys, key, Kind, PageBytes) { _expiresAt = _expiresAt };
+        var copy = new Collection(Keys, target, Kind, PageBytes) { _expiresAt = _expiresAt };
         for (int i = 0; i < _trees.Length; i++)
         {
             PageTree source = TreeAt(i);
-            PageTree target = copy.TreeAt(i);
-            target.Top.Seed = source.Top.Seed;
+            PageTree tree = copy.TreeAt(i);
+            tree.Top.Seed = source.Top.Seed;
             foreach (Item item in source.Read(rank: 0, source.Count))
             {
-                target.Insert(target.Count, item);
+                tree.Insert(tree.Count, item);
             }
         }
 
@@ -107,14 +95,20 @@ internal sealed class Collection
     }
 
     /// <summary>
-    /// Stores the changes, once, and always rewrites the user's key. Deletes the key if no element is left, unless it
-    /// is a stream. If the key no longer names the trees, the primary deletes their pages later.
+    /// Stores the changes, once, and rewrites the user's key. Deletes the key if no element is left, unless it is a
+    /// stream. If the key no longer names the trees, the primary deletes their pages later.
     /// </summary>
     public void Save()
     {
+        // A needless write would wake waiters and disturb WATCH.
+        if (!Array.Exists(_trees, static tree => tree?.IsChanged == true))
+        {
+            return;
+        }
+
         if (Items.Count == 0 && Kind != ValueKind.Stream)
         {
-            Keys.Delete(_key);
+            Keys.Delete(key);
             return;
         }
 
@@ -122,31 +116,22 @@ internal sealed class Collection
         if (Array.TrueForAll(trees, static tree => tree.IsLeaf) && !HasStaleRows)
         {
             TopPage[] tops = Array.ConvertAll(trees, static tree => tree.Top);
-            ParsedTrees.Put(Keys, _key, tops, CollectionValues.MediaTypeOf(Kind), _expiresAt);
+            ParsedTrees.Put(Keys, key, tops, CollectionValues.MediaTypeOf(Kind), _expiresAt);
             return;
         }
 
         if (TreeId is null)
         {
             TreeId = Keys.NewTreeId();
-            Array.ForEach(trees, static tree => tree.Top.StoredAs = null); // even an unchanged tree needs a row now
+            Array.ForEach(trees, static tree => tree.MarkChanged()); // even an unchanged tree needs a row now
         }
 
         Array.ForEach(trees, static tree => tree.Save());
         string mediaType = PagedValues.MediaTypeOf(CollectionValues.NameOf(Kind), Items.Count, TreeId);
-        Keys.Put(_key, value: [], mediaType, _expiresAt);
+        Keys.Put(key, value: [], mediaType, _expiresAt);
         if (HasNewStaleRows)
         {
             DueRows.AddIndexCleaning(Keys, TreeId);
-        }
-    }
-
-    private void ReadUnpaged(byte[] value)
-    {
-        TopPage[] tops = ParsedTrees.Read(Keys, _key, value, Parse);
-        for (int i = 0; i < tops.Length; i++)
-        {
-            _trees[i] = NewTree(new StoredPages(this, i), tops[i]);
         }
     }
 
@@ -158,15 +143,11 @@ internal sealed class Collection
         if (_trees[index] is null)
         {
             var pages = new StoredPages(this, index);
-            _trees[index] = NewTree(pages, TreeId is null ? new TopPage() : pages.ReadTop());
+            TopPage? top = TreeId is null ? _unpagedTops?[index] : pages.ReadTop();
+            int maxPages = Kind is ValueKind.Hash or ValueKind.Set ? PagesInUnpagedTable : 1;
+            _trees[index] = new PageTree(pages, top ?? new TopPage(), maxPages * PageBytes);
         }
 
         return _trees[index]!;
-    }
-
-    private PageTree NewTree(StoredPages pages, TopPage top)
-    {
-        bool isTable = Kind is ValueKind.Hash or ValueKind.Set;
-        return new PageTree(pages, top, isTable ? PagesInUnpagedTable * PageBytes : PageBytes);
     }
 }

@@ -12,9 +12,9 @@ internal readonly record struct Field(ReadOnlyMemory<byte> Name, ReadOnlyMemory<
 /// hash of the field, and then the field. The hash is also the cursor of a scan. Its seed is random, so a client cannot
 /// choose fields that all have one cursor.
 /// </summary>
-/// <param name="tree">The tree.</param>
-/// <param name="random">Draws the seed of a new table.</param>
-internal sealed class FieldTable(PageTree tree, Random random)
+/// <param name="collection">The collection.</param>
+/// <param name="tree">One of its trees.</param>
+internal sealed class FieldTable(Collection collection, PageTree tree)
 {
     private const int HashBytes = CollectionValues.HashBytes;
 
@@ -24,7 +24,7 @@ internal sealed class FieldTable(PageTree tree, Random random)
 
     /// <summary>Opens the elements of a hash or a set.</summary>
     public FieldTable(Collection collection)
-        : this(collection.Items, collection.Keys.Random) { }
+        : this(collection, collection.Items) { }
 
     public long Count => tree.Count;
 
@@ -51,18 +51,19 @@ internal sealed class FieldTable(PageTree tree, Random random)
     {
         if (Count == 0)
         {
-            tree.Top.Seed = random.NextInt64();
+            tree.Top.Seed = collection.Keys.Random.NextInt64();
         }
 
-        var item = new Item(KeyOf(name), value);
-        bool exists = TryFind(item.Key.Span, out long rank);
+        byte[] key = KeyOf(name);
+        var item = new Item(key, value);
+        bool exists = TryFind(key, out long rank);
 
         // The leaf must be sorted before it gets too many fields, or is split.
         bool getsTooManyFields = !exists && Count == MaxUnsortedFields;
         if (IsUnsorted && (getsTooManyFields || item.SizeBytes > tree.FreeBytesOfLeaf))
         {
             tree.SortLeaf();
-            tree.TryFind(item.Key.Span, out rank);
+            rank = tree.RankOf(key);
         }
 
         if (exists)
@@ -109,9 +110,9 @@ internal sealed class FieldTable(PageTree tree, Random random)
             return [.. All()];
         }
 
-        Span<byte> start = stackalloc byte[HashBytes];
+        byte[] start = new byte[HashBytes];
         BinaryPrimitives.WriteUInt32BigEndian(start, (uint)Math.Min(cursor, uint.MaxValue));
-        tree.TryFind(start, out long rank);
+        long rank = tree.RankOf(start);
         List<Field> fields = [];
         long bytes = 0;
         uint lastHash = 0;
@@ -133,6 +134,9 @@ internal sealed class FieldTable(PageTree tree, Random random)
         return fields;
     }
 
+    /// <inheritdoc cref="Collection.Save"/>
+    public void Save() => collection.Save();
+
     private static Field FieldOf(Item item) => new(item.Key[HashBytes..], item.Value);
 
     private byte[] KeyOf(ReadOnlySpan<byte> name)
@@ -144,7 +148,7 @@ internal sealed class FieldTable(PageTree tree, Random random)
     }
 
     // If no item has the key, the rank is the place for a new one.
-    private bool TryFind(ReadOnlySpan<byte> key, out long rank)
+    private bool TryFind(byte[] key, out long rank)
     {
         if (!IsUnsorted)
         {

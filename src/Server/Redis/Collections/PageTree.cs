@@ -15,9 +15,16 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     // An inner page is split only if it has this many children. Otherwise long keys could make the tree ever higher.
     private const int MinChildrenToSplit = 4;
 
+    private static readonly Comparer<Item> ByKey = Comparer<Item>.Create(
+        static (left, right) => left.Key.Span.SequenceCompareTo(right.Key.Span)
+    );
+
     public TopPage Top => top;
 
     public long Count => top.Page.Count;
+
+    /// <summary>True if the current command has changed the tree.</summary>
+    public bool IsChanged { get; private set; }
 
     /// <summary>True if the tree is a single leaf.</summary>
     public bool IsLeaf => top.Page.IsLeaf;
@@ -42,7 +49,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     /// Returns whether an item has this key. <paramref name="rank"/> is the number of items with lower keys. The items
     /// must be in the order of their keys.
     /// </summary>
-    public bool TryFind(ReadOnlySpan<byte> key, out long rank)
+    public bool TryFind(ReadOnlyMemory<byte> key, out long rank)
     {
         pages.CheckTime();
         rank = 0;
@@ -50,7 +57,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
         while (!page.IsLeaf)
         {
             List<Page> children = pages.Load(page).Children;
-            int index = Math.Max(0, FindChild(children, key));
+            int index = Math.Max(0, FindChild(children, key.Span));
             for (int i = 0; i < index; i++)
             {
                 rank += children[i].Count;
@@ -62,14 +69,21 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
         // A long item has a leaf of its own. Its key is usually known without reading that leaf.
         if (page.Count == 1)
         {
-            int order = CompareFirstKey(page, key);
+            int order = CompareFirstKey(page, key.Span);
             rank += order < 0 ? 1 : 0;
             return order == 0;
         }
 
-        int found = FindItem(pages.Load(page).Items, key);
+        int found = pages.Load(page).Items.BinarySearch(new Item(key, Value: default), ByKey);
         rank += found >= 0 ? found : ~found;
         return found >= 0;
+    }
+
+    /// <summary>Returns the number of items with lower keys.</summary>
+    public long RankOf(byte[] key)
+    {
+        TryFind(key, out long rank);
+        return rank;
     }
 
     /// <summary>Returns <paramref name="count"/> items from a rank on. The tree must not change meanwhile.</summary>
@@ -101,7 +115,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     /// <summary>Inserts an item, which then has this rank. The rank may be <see cref="Count"/>.</summary>
     public void Insert(long rank, Item item)
     {
-        top.StoredAs = null;
+        MarkChanged();
         Put(top.Page, rank, item, removeCount: 0);
         AdjustHeight();
     }
@@ -109,7 +123,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     /// <summary>Replaces the item with a rank.</summary>
     public void Replace(long rank, Item item)
     {
-        top.StoredAs = null;
+        MarkChanged();
         Put(top.Page, rank, item, removeCount: 1);
         AdjustHeight();
     }
@@ -122,7 +136,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     {
         if (count > 0)
         {
-            top.StoredAs = null;
+            MarkChanged();
             Remove(top.Page, rank, rank + count);
             AdjustHeight();
         }
@@ -140,48 +154,43 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
         }
 
         List<Page> children = pages.Load(page).Children;
-        long step = page.Height == 1 || samples == 0 ? 1 : 1 + (children.Count / samples);
-        Page[] sample = [.. children.Where((_, index) => index % step == 0)];
-        double factor = (double)page.Count / sample.Sum(static child => child.Count);
-        return page.SizeBytes + (long)(factor * sample.Sum(child => MeasureBytes(child, samples)));
+        bool measuresAll = page.Height == 1 || samples == 0;
+        int step = measuresAll ? 1 : 1 + (int)(children.Count / samples);
+        long measuredBytes = 0;
+        long measuredItems = 0;
+        for (int i = 0; i < children.Count; i += step)
+        {
+            measuredBytes += MeasureBytes(children[i], samples);
+            measuredItems += children[i].Count;
+        }
+
+        // The other items are assumed to have the same average size.
+        double factor = (double)page.Count / measuredItems;
+        return page.SizeBytes + (long)(factor * measuredBytes);
     }
 
     /// <summary>Sorts a tree that is a single leaf by the keys of its items.</summary>
     public void SortLeaf()
     {
-        top.StoredAs = null;
-        top.Page.Items.Sort(static (left, right) => left.Key.Span.SequenceCompareTo(right.Key.Span));
+        MarkChanged();
+        top.Page.Items.Sort(ByKey);
         top.Page.OnChanged();
     }
 
-    /// <summary>Stores the changed pages, and frees those that were removed.</summary>
-    public void Save() => pages.Save(top);
-
-    // Returns the index of the item with the key, or the complement of the index at which it would be.
-    private static int FindItem(List<Item> items, ReadOnlySpan<byte> key)
+    /// <summary>Marks the tree for saving. Call it before a change, because the change can fail halfway.</summary>
+    public void MarkChanged()
     {
-        int low = 0;
-        int high = items.Count - 1;
-        while (low <= high)
+        IsChanged = true;
+        top.StoredAs = null; // otherwise the next command could get a change that was never saved
+    }
+
+    /// <summary>Stores the changed pages, once, and frees those that were removed.</summary>
+    public void Save()
+    {
+        if (IsChanged)
         {
-            int middle = (low + high) / 2;
-            int order = items[middle].Key.Span.SequenceCompareTo(key);
-            if (order == 0)
-            {
-                return middle;
-            }
-
-            if (order < 0)
-            {
-                low = middle + 1;
-            }
-            else
-            {
-                high = middle - 1;
-            }
+            pages.Save(top);
         }
-
-        return ~low;
     }
 
     // Returns the index of the child that has a rank, and makes the rank count from that child. The rank behind the

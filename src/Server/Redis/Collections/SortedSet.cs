@@ -24,7 +24,7 @@ internal sealed class SortedSet(Collection collection)
 
     private PageTree Members => collection.Items;
 
-    private FieldTable Index => field ??= new FieldTable(collection.Index, collection.Keys.Random);
+    private FieldTable Index => field ??= new FieldTable(collection, collection.Index);
 
     /// <summary>Returns the member with a rank below <see cref="Count"/>.</summary>
     public Member this[long rank] => MemberOf(Members[rank]);
@@ -56,8 +56,7 @@ internal sealed class SortedSet(Collection collection)
     public long RankOf(double score, bool includesEqual)
     {
         ulong order = CollectionValues.OrderOf(score);
-        Members.TryFind(KeyOf(includesEqual ? order + 1 : order, name: []), out long rank);
-        return rank;
+        return Members.RankOf(KeyOf(includesEqual ? order + 1 : order, name: []));
     }
 
     /// <summary>Adds a member, or changes its score. The score must not be NaN.</summary>
@@ -65,8 +64,7 @@ internal sealed class SortedSet(Collection collection)
     {
         RemoveFromMembers(name);
         byte[] key = KeyOf(CollectionValues.OrderOf(score), name);
-        Members.TryFind(key, out long rank);
-        Members.Insert(rank, new Item(key, Value: default));
+        Members.Insert(Members.RankOf(key), new Item(key, Value: default));
         Index.Set(name, key.AsMemory(0, ScoreBytes));
     }
 
@@ -104,20 +102,17 @@ internal sealed class SortedSet(Collection collection)
             return [.. Read(rank: 0, Count)];
         }
 
-        List<Member> rows = Index.Scan(cursor, count, out next).ConvertAll(MemberOf);
-        return rows.FindAll(row => !IsStale(row.Name.Span, row.Score));
+        List<Field> rows = Index.Scan(cursor, count, out next);
+        rows.RemoveAll(IsStale);
+        return rows.ConvertAll(MemberOf);
     }
 
     /// <summary>Checks some rows of the index, and removes the stale ones. Returns the next cursor, or 0.</summary>
     public long CleanIndex(long cursor, int count)
     {
-        List<Member> rows = Index.Scan(cursor, count, out long next).ConvertAll(MemberOf);
-        List<Member> stale = rows.FindAll(row => IsStale(row.Name.Span, row.Score));
-        stale.ForEach(row => Index.Remove(row.Name.Span));
-        if (stale.Count > 0)
-        {
-            collection.Index.Save();
-        }
+        List<Field> rows = Index.Scan(cursor, count, out long next);
+        rows.FindAll(IsStale).ForEach(row => Index.Remove(row.Name.Span));
+        collection.Index.Save();
 
         // An HTTP client can store an index that is out of order. The cleaning must still end.
         return next > cursor ? next : 0;
@@ -140,6 +135,8 @@ internal sealed class SortedSet(Collection collection)
 
     private bool IsStale(ReadOnlySpan<byte> name, double score) =>
         collection.HasStaleRows && !Members.TryFind(KeyOf(CollectionValues.OrderOf(score), name), out _);
+
+    private bool IsStale(Field row) => IsStale(row.Name.Span, CollectionValues.ReadScore(row.Value.Span));
 
     private bool RemoveFromMembers(ReadOnlySpan<byte> name)
     {

@@ -80,11 +80,6 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
     /// <summary>Stores the changed pages, deletes the freed ones, and leaves cut subtrees to a due row.</summary>
     public void Save(TopPage top)
     {
-        if (top.StoredAs is not null)
-        {
-            return;
-        }
-
         SaveChildren(top.Page, top);
         ParsedTrees.Put(Keys, KeyOf(number: 0), [top]);
         _freed.ForEach(number => Keys.DeleteExisting(KeyOf(number)));

@@ -48,7 +48,7 @@ internal static class BitCommands
     private static int ReadUnit(Call call, int index)
     {
         string unit = index < call.Count ? call.OptionAt(index) : "BYTE";
-        Call.Require(unit is "BYTE" or "BIT", Errors.Syntax);
+        Call.RequireSyntax(unit is "BYTE" or "BIT");
         return unit == "BYTE" ? ByteBits : 1;
     }
 
@@ -86,7 +86,7 @@ internal static class BitCommands
             return;
         }
 
-        Call.Require(call.Count is 2 or 4 or 5, Errors.Syntax);
+        Call.RequireSyntax(call.Count is 2 or 4 or 5);
         long start = call.Count > 2 ? call.IntegerAt(2) : 0;
         long stop = call.Count > 2 ? call.IntegerAt(3) : -1;
         int unitBits = ReadUnit(call, index: 4);
@@ -116,7 +116,7 @@ internal static class BitCommands
             return;
         }
 
-        Call.Require(call.Count <= 6, Errors.Syntax);
+        Call.RequireSyntax(call.Count <= 6);
         bool hasStop = call.Count > 4;
         long start = call.Count > 3 ? call.IntegerAt(3) : 0;
         int unitBits = ReadUnit(call, index: 5);
@@ -220,7 +220,7 @@ internal static class BitCommands
                 "SET" or "INCRBY" => 3,
                 _ => throw new CommandException(Errors.Syntax),
             };
-            Call.Require(at + arguments < call.Count, Errors.Syntax);
+            Call.RequireSyntax(at + arguments < call.Count);
             if (name == "OVERFLOW")
             {
                 overflow = call.OptionAt(at + 1);

@@ -25,6 +25,9 @@ internal readonly record struct Call(
     /// <summary>The first key, as it is stored.</summary>
     public string Key => Command.Keys[0];
 
+    /// <summary>The second key, as it is stored.</summary>
+    public string SecondKey => Command.Keys[1];
+
     /// <summary>The number of arguments with the name.</summary>
     public int Count => Command.Arguments.Length;
 
@@ -48,6 +51,21 @@ internal readonly record struct Call(
         if (!condition)
         {
             throw new CommandException(error);
+        }
+    }
+
+    /// <summary>Ends the command with a syntax error if the condition is false.</summary>
+    public static void RequireSyntax(bool condition) => Require(condition, Errors.Syntax);
+
+    /// <summary>Ends the command with the error, if there is one.</summary>
+    public static void RequireNoError(string? error) => Require(error is null, error!);
+
+    /// <summary>Ends the command with the error for a wrong number of arguments if the condition is false.</summary>
+    public void RequireArity(bool condition)
+    {
+        if (!condition)
+        {
+            throw new CommandException(Errors.Arity(Info.Name));
         }
     }
 
@@ -79,20 +97,29 @@ internal readonly record struct Call(
         return Command.AttemptId is not null;
     }
 
+    /// <summary>Applies a change to each argument from a position on, and replies how many have succeeded.</summary>
+    public void ApplyToEach(int first, Func<byte[], bool> tryChange) =>
+        Reply.Integer(Command.Arguments.Skip(first).Count(tryChange));
+
+    /// <summary>Returns the type of a key. A missing key counts as a string.</summary>
+    public ValueKind KindOf(string key) => CollectionValues.KindOf(Keys.Find(key)?.ContentType);
+
     /// <summary>Returns whether a key has got another type while the command waits. That is no error.</summary>
-    public bool WaitsDespiteType(string key, ValueKind kind) =>
-        Command.HasWaited && CollectionValues.KindOf(Keys.Find(key)?.ContentType) != kind;
+    public bool WaitsDespiteType(int keyIndex) => Command.HasWaited && KindOf(Command.Keys[keyIndex]) != Info.ValueKind;
 
     /// <summary>Returns the value of a string; null if the key does not exist.</summary>
-    public byte[]? StringOf(string key)
+    public byte[]? StringOf(string key, string errorForOtherType = Errors.WrongType)
     {
-        Require(CollectionValues.KindOf(Keys.Find(key)?.ContentType) == ValueKind.String, Errors.WrongType);
+        Require(KindOf(key) == ValueKind.String, errorForOtherType);
         return Keys.ValueOf(key);
     }
+
+    /// <summary>Opens a key with the command's type, by default the first key.</summary>
+    public Collection Open(Index keyIndex = default) => Open(Command.Keys[keyIndex], Info.ValueKind);
 
     /// <summary>Opens the collection of a key. It is empty if the key does not exist.</summary>
     public Collection Open(string key, ValueKind kind) => Collection.Open(Keys, key, kind, Evaluator.PageBytes);
 
-    /// <summary>Begins an empty collection. When it is saved, it replaces the key with its type and expiry.</summary>
-    public Collection Create(string key, ValueKind kind) => Collection.Create(Keys, key, kind, Evaluator.PageBytes);
+    /// <summary>Begins an empty collection of the command's type, see <see cref="CollectionCommands.Store"/>.</summary>
+    public Collection Create() => new(Keys, Key, Info.ValueKind, Evaluator.PageBytes);
 }

@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Formats;
 using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Sessions;
@@ -54,7 +55,7 @@ internal enum CommandTraits
     /// <summary>It can take long, read pages or use chance.</summary>
     Slow = 8,
 
-    /// <summary>It works on collections.</summary>
+    /// <summary>It works on collections. The <see cref="CommandTable"/> adds it to the rows of their types.</summary>
     Pages = ReadsValues | Slow,
 
     /// <summary>A client may send it without an access token.</summary>
@@ -105,6 +106,9 @@ internal sealed record CommandInfo(
 {
     /// <summary>Says which arguments are keys.</summary>
     public KeySpec Keys { get; } = KeySpec ?? (Evaluate is null ? KeySpec.None : KeySpec.One);
+
+    /// <summary>The type of the collections that it works on. The <see cref="CommandTable"/> sets it.</summary>
+    public ValueKind ValueKind { get; init; }
 
     /// <summary>Returns whether the arguments make a command read values, although its traits do not say so.</summary>
     public Func<byte[][], bool>? ReadsValuesWith { get; init; }

@@ -1,5 +1,6 @@
 using System.Collections.Frozen;
 using System.Text;
+using Diststore.Server.Formats;
 using Diststore.Server.Redis.Scripts;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Redis.Streams;
@@ -16,11 +17,11 @@ internal static class CommandTable
         .. StringCommands.Rows,
         .. BitCommands.Rows,
         .. HyperLogLogCommands.Rows,
-        .. HashCommands.Rows,
-        .. ListCommands.Rows,
-        .. SetCommands.Rows,
-        .. SortedSetCommands.Rows,
-        .. StreamCommands.Rows,
+        .. ForCollections(ValueKind.Hash, HashCommands.Rows),
+        .. ForCollections(ValueKind.List, ListCommands.Rows),
+        .. ForCollections(ValueKind.Set, SetCommands.Rows),
+        .. ForCollections(ValueKind.SortedSet, SortedSetCommands.Rows),
+        .. ForCollections(ValueKind.Stream, StreamCommands.Rows),
         .. KeyCommands.Rows,
         .. ScriptCommands.Rows,
         .. SessionCommands.Rows,
@@ -43,4 +44,7 @@ internal static class CommandTable
             ? found
             : null;
     }
+
+    private static IEnumerable<CommandInfo> ForCollections(ValueKind kind, CommandInfo[] rows) =>
+        rows.Select(row => row with { ValueKind = kind, Traits = row.Traits | CommandTraits.Pages });
 }

@@ -1,5 +1,3 @@
-using Diststore.Core.Model.Entries;
-using Diststore.Server.Formats;
 using Diststore.Server.Redis.Protocol;
 
 namespace Diststore.Server.Redis.Commands;
@@ -14,14 +12,15 @@ internal static class CommonSubsequence
 
     public static void Evaluate(Call call)
     {
-        byte[] first = StringOf(call.Keys, call.Key);
-        byte[] second = StringOf(call.Keys, call.Command.Keys[1]);
+        const string NoString = "ERR The specified keys must contain string values";
+        byte[] first = call.StringOf(call.Key, NoString) ?? [];
+        byte[] second = call.StringOf(call.SecondKey, NoString) ?? [];
         var options = new HashSet<string>(StringComparer.Ordinal);
         long minLength = 0;
         for (int i = 3; i < call.Count; i++)
         {
             string option = call.OptionAt(i);
-            Call.Require(option is "LEN" or "IDX" or "WITHMATCHLEN" or "MINMATCHLEN", Errors.Syntax);
+            Call.RequireSyntax(option is "LEN" or "IDX" or "WITHMATCHLEN" or "MINMATCHLEN");
             options.Add(option);
             if (option == "MINMATCHLEN")
             {
@@ -55,13 +54,6 @@ internal static class CommonSubsequence
             matches.Reverse();
             call.Reply.Bulk(matches.SelectMany(match => first[match.First..(match.First + match.Length)]).ToArray());
         }
-    }
-
-    private static byte[] StringOf(KeySpace keys, string key)
-    {
-        bool isString = CollectionValues.KindOf(keys.Find(key)?.ContentType) == ValueKind.String;
-        Call.Require(isString, "ERR The specified keys must contain string values");
-        return keys.ValueOf(key) ?? [];
     }
 
     // Returns the contiguous parts of the subsequence, the last one first.

@@ -13,9 +13,8 @@ namespace Diststore.Server.Redis.Commands;
 /// </summary>
 internal static class InternalCommands
 {
-    // These commands have the key of a due row as their argument, because a gateway may not name internal keys.
-    public const byte DeleteRowName = 10;
-    public const byte DoRowName = 11;
+    // These commands get ids and not the keys of rows, so a gateway cannot delete other due rows with them.
+    public const byte DeleteReceiptName = 10;
     public const byte FlushReceiptsName = 12;
 
     private const byte LiteralName = 0;
@@ -31,11 +30,7 @@ internal static class InternalCommands
     }
 
     /// <summary>Returns a command that deletes stored keys.</summary>
-    public static Command Delete(string[] keys)
-    {
-        byte[] name = [DeleteName];
-        return new Command([name], keys);
-    }
+    public static Command Delete(string[] keys) => Of(DeleteName) with { Keys = keys };
 
     /// <summary>Returns a command without keys.</summary>
     public static Command Of(byte name, params string[] arguments) =>
@@ -64,15 +59,12 @@ internal static class InternalCommands
                 reply.Integer(command.Keys.Count(keys.Delete));
                 return true;
             case Command.DueRowName:
-                DoOrPostpone(command.Keys[0], keys, reply, pageBytes);
-                return true;
-            case DoRowName:
                 DoOrPostpone(TextAt(1), keys, reply, pageBytes);
                 return true;
-            case DeleteRowName when InternalKeys.IsDueRow(TextAt(1)):
-                keys.DeleteExisting(TextAt(1));
+            case DeleteReceiptName:
+                keys.DeleteExisting(Receipts.RowOf(TextAt(1)));
                 return true;
-            case FlushReceiptsName when InternalKeys.IsDueRow(TextAt(1)):
+            case FlushReceiptsName:
                 reply.Raw(Encoding.UTF8.GetBytes(Receipts.FlushStep(keys, TextAt(1), TextAt(2), TextAt(3))));
                 return true;
             default:

@@ -118,7 +118,7 @@ internal static class KeyCommands
     private static void MeasureUsage(Call call)
     {
         Call.Require(call.OptionAt(1) == "USAGE", Errors.UnknownSubcommand(call.Command.Arguments));
-        Call.Require(call.Count == 3 || (call.Count == 5 && call.OptionAt(3) == "SAMPLES"), Errors.Syntax);
+        Call.RequireSyntax(call.Count == 3 || (call.Count == 5 && call.OptionAt(3) == "SAMPLES"));
         long samples = call.Count == 3 ? DefaultSamples : call.IntegerAt(4, min: 0);
         if (call.Keys.Find(call.Key) is not { } head)
         {
@@ -151,21 +151,20 @@ internal static class KeyCommands
     // The second key is the first one in the other database.
     private static void MoveToDatabase(Call call)
     {
-        RequireDatabase(call[2]);
-        Call.Require(call.Key != call.Command.Keys[1], SameKey);
+        Call.RequireNoError(Databases.Parse(call[2], out _));
+        Call.Require(call.Key != call.SecondKey, SameKey);
         call.Reply.Integer(TryMove(call, replaces: false));
     }
 
     // The pages of a paged key stay where they are, because their keys have the id of the tree and not the user's key.
     private static bool TryMove(Call call, bool replaces)
     {
-        string target = call.Command.Keys[1];
-        if (call.Key == target || FindSource(call, replaces) is not { } source)
+        if (call.Key == call.SecondKey || FindSource(call, replaces) is not { } source)
         {
             return false;
         }
 
-        call.Keys.Put(target, call.Keys.ValueOf(call.Key)!, source.ContentType, source.ExpiresAt);
+        CopyEntry(call, source);
         call.Keys.Delete(call.Key);
         return true;
     }
@@ -178,33 +177,35 @@ internal static class KeyCommands
             if (call.OptionAt(i) == "DB")
             {
                 i++;
-                RequireDatabase(call[i]);
+                Call.RequireNoError(Databases.Parse(call[i], out _));
             }
             else
             {
-                Call.Require(call.OptionAt(i) == "REPLACE", Errors.Syntax);
+                Call.RequireSyntax(call.OptionAt(i) == "REPLACE");
                 replaces = true;
             }
         }
 
-        string target = call.Command.Keys[1];
-        Call.Require(call.Key != target, SameKey);
+        Call.Require(call.Key != call.SecondKey, SameKey);
         EntryHead? source = FindSource(call, replaces);
         if (PagedValues.TreeOf(source?.ContentType) is not null)
         {
-            call.Open(call.Key, CollectionValues.KindOf(source!.ContentType)).CopyTo(target);
+            call.Open(call.Key, call.KindOf(call.Key)).CopyTo(call.SecondKey);
         }
         else if (source is not null)
         {
-            call.Keys.Put(target, call.Keys.ValueOf(call.Key)!, source.ContentType, source.ExpiresAt);
+            CopyEntry(call, source);
         }
 
         call.Reply.Integer(source is not null);
     }
 
+    private static void CopyEntry(Call call, EntryHead source) =>
+        call.Keys.Put(call.SecondKey, call.Keys.ValueOf(call.Key)!, source.ContentType, source.ExpiresAt);
+
     // Returns the first key; null if it does not exist, or if the second key exists and must stay.
     private static EntryHead? FindSource(Call call, bool replaces) =>
-        replaces || call.Keys.Find(call.Command.Keys[1]) is null ? call.Keys.Find(call.Key) : null;
+        replaces || call.Keys.Find(call.SecondKey) is null ? call.Keys.Find(call.Key) : null;
 
     // The last option DB counts. The command reports invalid options when it runs.
     private static int? DatabaseOfCopy(byte[][] arguments)
@@ -215,14 +216,6 @@ internal static class KeyCommands
 
     private static int? DatabaseOrNull(byte[] argument) =>
         Databases.Parse(argument, out int database) is null ? database : null;
-
-    private static void RequireDatabase(byte[] argument)
-    {
-        if (Databases.Parse(argument, out _) is { } error)
-        {
-            throw new CommandException(error);
-        }
-    }
 
     private static void Expire(Call call, TimeUnit unit)
     {

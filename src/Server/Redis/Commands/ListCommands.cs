@@ -15,32 +15,32 @@ internal static class ListCommands
 
     public static readonly CommandInfo[] Rows =
     [
-        new("lpush", -3, Write, static call => Push(call, Side.Left), Pages | Grows),
-        new("rpush", -3, Write, static call => Push(call, Side.Right), Pages | Grows),
-        new("lpushx", -3, Write, static call => Push(call, Side.Left, mustExist: true), Pages | Grows),
-        new("rpushx", -3, Write, static call => Push(call, Side.Right, mustExist: true), Pages | Grows),
-        new("lpop", -2, Write, static call => Pop(call, Side.Left), Pages | Removes),
-        new("rpop", -2, Write, static call => Pop(call, Side.Right), Pages | Removes),
-        new("lmpop", -4, Write, PopFromFirstList, Pages | Removes, KeySpec.CountedAt(1)),
-        new("lmove", 5, Write, static call => Move(call, call.SideAt(3), call.SideAt(4)), Pages | Removes, KeySpec.Two),
-        new("rpoplpush", 3, Write, static call => Move(call, Side.Right, Side.Left), Pages | Removes, KeySpec.Two),
-        BlockingPopRow("blpop", Side.Left),
-        BlockingPopRow("brpop", Side.Right),
+        new("lpush", -3, Write, static call => Push(call, Side.Left), Grows),
+        new("rpush", -3, Write, static call => Push(call, Side.Right), Grows),
+        new("lpushx", -3, Write, static call => Push(call, Side.Left, mustExist: true), Grows),
+        new("rpushx", -3, Write, static call => Push(call, Side.Right, mustExist: true), Grows),
+        new("lpop", -2, Write, static call => Pop(call, Side.Left), Removes),
+        new("rpop", -2, Write, static call => Pop(call, Side.Right), Removes),
+        new("lmpop", -4, Write, PopFromFirstList, Removes, KeySpec.CountedAt(1)),
+        new("lmove", 5, Write, MoveBetweenSides, Removes, KeySpec.Two),
+        new("rpoplpush", 3, Write, MoveRightToLeft, Removes, KeySpec.Two),
+        BlockingPopRow("blpop", Side.Left, Line, PopOne),
+        BlockingPopRow("brpop", Side.Right, Line, PopOne),
         BlockSpec.WithTimeout(
-            new("blmpop", -5, Write, PopFromFirstList, Pages | Removes, KeySpec.CountedAt(2)),
+            new("blmpop", -5, Write, PopFromFirstList, Removes, KeySpec.CountedAt(2)),
             Line,
             timeoutAt: 1
         ),
-        BlockingMoveRow("blmove", 6, static call => Move(call, call.SideAt(3), call.SideAt(4))),
-        BlockingMoveRow("brpoplpush", 4, static call => Move(call, Side.Right, Side.Left)),
-        new("llen", 2, Read, static call => Count(call, ValueKind.List), Pages),
-        new("lindex", 3, Read, Get, Pages),
-        new("lrange", 4, Read, GetRange, Pages),
-        new("lpos", -3, Read, FindPositions, Pages),
-        new("lset", 4, Write, Set, Pages | Grows),
-        new("linsert", 5, Write, Insert, Pages | Grows),
-        new("ltrim", 4, Write, Trim, Pages | Removes),
-        new("lrem", 4, Write, Remove, Pages | Removes),
+        BlockingMoveRow("blmove", 6, MoveBetweenSides),
+        BlockingMoveRow("brpoplpush", 4, MoveRightToLeft),
+        new("llen", 2, Read, Count),
+        new("lindex", 3, Read, Get),
+        new("lrange", 4, Read, GetRange),
+        new("lpos", -3, Read, FindPositions),
+        new("lset", 4, Write, Set, Grows),
+        new("linsert", 5, Write, Insert, Grows),
+        new("ltrim", 4, Write, Trim, Removes),
+        new("lrem", 4, Write, Remove, Removes),
     ];
 
     public static void Add(PageTree items, Side side, Item item) =>
@@ -50,31 +50,13 @@ internal static class ListCommands
     public static IEnumerable<Item> ReadFrom(PageTree items, Side side, long count) =>
         items.Read(side.RankOf(position: 0, items.Count), Math.Min(count, items.Count), side == Side.Right);
 
-    private static CommandInfo BlockingPopRow(string name, Side side)
-    {
-        return BlockSpec.WithTimeout(
-            new(name, -3, Write, Evaluate, Pages | Removes, KeySpec.AllButLast),
-            Line,
-            timeoutAt: ^1
-        );
-
-        void Evaluate(Call call) => PopFromFirst(call, ValueKind.List, side, count: 1, replyLength: 2, PopOne);
-    }
-
     // The element stays in the second list, so it needs no receipt.
     private static CommandInfo BlockingMoveRow(string name, int arity, Action<Call> move) =>
-        BlockSpec.WithTimeout(
-            new(name, arity, Write, move, Pages | Removes, KeySpec.Two),
-            Line,
-            timeoutAt: ^1,
-            isMove: true
-        );
-
-    private static Collection Open(Call call) => call.Open(call.Key, ValueKind.List);
+        BlockSpec.WithTimeout(new(name, arity, Write, move, Removes, KeySpec.Two), Line, timeoutAt: ^1, isMove: true);
 
     private static void Push(Call call, Side side, bool mustExist = false)
     {
-        Collection list = Open(call);
+        Collection list = call.Open();
         if (list.Items.Count > 0 || !mustExist)
         {
             for (int i = 2; i < call.Count; i++)
@@ -90,8 +72,9 @@ internal static class ListCommands
 
     private static void Pop(Call call, Side side)
     {
-        long? count = ReadPopCount(call, Errors.Arity(call.Info.Name));
-        Collection list = Open(call);
+        call.RequireArity(call.Count <= 3);
+        long? count = ReadPopCount(call);
+        Collection list = call.Open();
         if (list.Items.Count > 0 && count is null)
         {
             PopOne(call, list, side, count: 1);
@@ -110,8 +93,7 @@ internal static class ListCommands
         }
     }
 
-    private static void PopFromFirstList(Call call) =>
-        PopFromFirst(call, ValueKind.List, index => call.SideAt(index), PopMany);
+    private static void PopFromFirstList(Call call) => PopManyFromFirst(call, "LEFT", "RIGHT", PopMany);
 
     private static void PopOne(Call call, Collection list, Side side, long count)
     {
@@ -122,13 +104,17 @@ internal static class ListCommands
     private static void PopMany(Call call, Collection list, Side side, long count)
     {
         List<Item> taken = Take(list.Items, side, count);
-        SaveIfChanged(list, taken.Count);
+        list.Save();
         WriteItems(call, taken.Count, taken);
     }
 
+    private static void MoveBetweenSides(Call call) => Move(call, call.SideAt(3), call.SideAt(4));
+
+    private static void MoveRightToLeft(Call call) => Move(call, Side.Right, Side.Left);
+
     private static void Move(Call call, Side from, Side to)
     {
-        if (call.WaitsDespiteType(call.Key, ValueKind.List) || Open(call) is not { Items.Count: > 0 } source)
+        if (call.WaitsDespiteType(keyIndex: 0) || call.Open() is not { Items.Count: > 0 } source)
         {
             if (!call.TryBlock())
             {
@@ -139,8 +125,7 @@ internal static class ListCommands
         }
 
         // A rotation saves only once, so even a list with one element keeps its expiry.
-        string targetKey = call.Command.Keys[1];
-        Collection target = targetKey == call.Key ? source : call.Open(targetKey, ValueKind.List);
+        Collection target = call.SecondKey == call.Key ? source : call.Open(keyIndex: 1);
         Item item = Take(source.Items, from, count: 1)[0];
         Add(target.Items, to, item);
         target.Save();
@@ -154,7 +139,7 @@ internal static class ListCommands
 
     private static void Get(Call call)
     {
-        PageTree items = Open(call).Items;
+        PageTree items = call.Open().Items;
         if (items.Count > 0 && ReadIndex(call, items) is { } rank)
         {
             call.Reply.Bulk(items[rank].Value.Span);
@@ -200,7 +185,7 @@ internal static class ListCommands
             }
         }
 
-        PageTree items = Open(call).Items;
+        PageTree items = call.Open().Items;
         Side side = firstMatch < 0 ? Side.Right : Side.Left;
         int skipped = int.CreateSaturating(Math.Abs(firstMatch) - 1);
         IEnumerable<long> positions = Find(items, call[2], side, maxLength).Skip(skipped).Take(LimitOf(count ?? 1));
@@ -219,7 +204,7 @@ internal static class ListCommands
 
     private static void Set(Call call)
     {
-        Collection list = Open(call);
+        Collection list = call.Open();
         Call.Require(list.Items.Count > 0, "ERR no such key");
         long rank = ReadIndex(call, list.Items) ?? throw new CommandException("ERR index out of range");
         list.Items.Replace(rank, new Item(Key: default, call[3]));
@@ -231,7 +216,7 @@ internal static class ListCommands
     {
         const long NotFound = -1;
         Side side = call.SideAt(2, "BEFORE", "AFTER");
-        Collection list = Open(call);
+        Collection list = call.Open();
         long pivot = Find(list.Items, call[3], Side.Left).FirstOrDefault(NotFound);
         if (pivot == NotFound)
         {
@@ -247,10 +232,9 @@ internal static class ListCommands
     private static void Trim(Call call)
     {
         RankRange kept = ReadRange(call, out Collection list);
-        long length = list.Items.Count;
-        list.Items.Remove(kept.End, length - kept.End);
+        list.Items.Remove(kept.End, list.Items.Count - kept.End);
         list.Items.Remove(rank: 0, kept.First);
-        SaveIfChanged(list, length - kept.Count);
+        list.Save();
         call.Reply.Ok();
     }
 
@@ -260,7 +244,7 @@ internal static class ListCommands
         long count = call.IntegerAt(2);
         Side side = count < 0 ? Side.Right : Side.Left;
         int limit = LimitOf(Math.Abs(Math.Max(count, -long.MaxValue)));
-        Collection list = Open(call);
+        Collection list = call.Open();
         List<RankRange> runs = []; // the positions of adjacent matches
         foreach (long position in Find(list.Items, call[3], side).Take(limit))
         {
@@ -277,9 +261,8 @@ internal static class ListCommands
         // The farthest run goes first, so the positions of the others stay valid.
         runs.Reverse();
         runs.ForEach(run => RemoveAt(list.Items, side, run));
-        long removed = runs.Sum(static run => run.Count);
-        SaveIfChanged(list, removed);
-        call.Reply.Integer(removed);
+        list.Save();
+        call.Reply.Integer(runs.Sum(static run => run.Count));
     }
 
     // Removes up to so many elements from a side, and returns them. The caller saves the list.
@@ -320,7 +303,7 @@ internal static class ListCommands
     {
         long start = call.IntegerAt(2);
         long stop = call.IntegerAt(3);
-        list = Open(call);
+        list = call.Open();
         return RankRange.Of(start, stop, list.Items.Count);
     }
 

@@ -8,18 +8,18 @@ namespace Diststore.Server.Redis.Commands;
 internal readonly record struct RandomDraw(long? Count, bool HasValues)
 {
     /// <summary>Reads <c>[count [option]]</c>. The option asks for values; a set has none.</summary>
-    public static RandomDraw Read(Call call, string? valuesOption = null)
+    public static RandomDraw Read(Call call, string? valuesOption)
     {
         if (call.Count == 2)
         {
             return default;
         }
 
-        Call.Require(call.Count == 3 || valuesOption is not null, Errors.Syntax);
+        Call.RequireSyntax(call.Count == 3 || valuesOption is not null);
         long count = call.IntegerAt(2);
         Call.Require(count != long.MinValue, Errors.NoNegation);
         bool hasValues = call.Count == 4 && call.OptionAt(3) == valuesOption;
-        Call.Require(call.Count == 3 || hasValues, Errors.Syntax);
+        Call.RequireSyntax(call.Count == 3 || hasValues);
         Call.Require(!hasValues || Math.Abs(count) <= long.MaxValue / 2, "ERR value is out of range");
         return new RandomDraw(count, hasValues);
     }

@@ -34,7 +34,7 @@ internal readonly record struct ScanOptions(long Cursor, byte[] Pattern, long Co
             }
 
             i++;
-            Call.Require(i < arguments.Length, Errors.Syntax);
+            Call.RequireSyntax(i < arguments.Length);
             options = option switch
             {
                 "MATCH" => options with { Pattern = arguments[i] },
@@ -44,7 +44,8 @@ internal readonly record struct ScanOptions(long Cursor, byte[] Pattern, long Co
             };
         }
 
-        return Glob.Check(options.Pattern) is { } error ? throw new CommandException(error) : options;
+        Call.RequireNoError(Glob.Check(options.Pattern));
+        return options;
     }
 
     /// <summary>Reads a cursor, or throws <see cref="CommandException"/>.</summary>
@@ -58,7 +59,7 @@ internal readonly record struct ScanOptions(long Cursor, byte[] Pattern, long Co
     private static long ReadCount(byte[] argument)
     {
         Call.Require(Numbers.TryParse(argument, out long count), Errors.NoInteger);
-        Call.Require(count > 0, Errors.Syntax);
+        Call.RequireSyntax(count > 0);
         return count;
     }
 }

@@ -19,17 +19,23 @@ internal sealed class SetAlgebra
 {
     private readonly Call _call;
     private readonly Input[] _inputs;
-    private Func<double, double, double> _aggregate = Sum;
 
     /// <summary>Opens the inputs, and so checks their types.</summary>
-    public SetAlgebra(Call call, string[] keys, bool allowsSortedSets)
+    public SetAlgebra(Call call)
     {
         _call = call;
+        string[] keys = KeysOf(call);
 
         // A key that is named many times is opened once. Otherwise its copies could fill the memory.
-        Dictionary<string, Input> opened = keys.Distinct().ToDictionary(key => key, key => Open(key, allowsSortedSets));
+        Dictionary<string, Input> opened = keys.Distinct().ToDictionary(key => key, Open);
         _inputs = Array.ConvertAll(keys, key => opened[key]);
     }
+
+    /// <summary>Combines two scores of one member.</summary>
+    public Func<double, double, double> Aggregate { get; private set; } = Sum;
+
+    /// <summary>Returns the keys of the inputs. A command with STORE has its target before them.</summary>
+    public static string[] KeysOf(Call call) => call.Info.MayWrite ? call.Command.Keys[1..] : call.Command.Keys;
 
     /// <summary>Reads the option LIMIT of SINTERCARD and ZINTERCARD.</summary>
     public static int ReadLimit(Call call)
@@ -37,7 +43,7 @@ internal sealed class SetAlgebra
         long limit = 0;
         for (int i = 2 + call.Command.Keys.Length; i < call.Count; i += 2)
         {
-            Call.Require(call.OptionAt(i) == "LIMIT", Errors.Syntax);
+            Call.RequireSyntax(call.OptionAt(i) == "LIMIT");
             limit = call.IntegerAt(i + 1, "ERR LIMIT can't be negative", min: 0);
         }
 
@@ -47,7 +53,7 @@ internal sealed class SetAlgebra
     /// <summary>Reads a factor for the scores of each input. Returns the number of factors.</summary>
     public int ReadWeights(int index)
     {
-        Call.Require(index + _inputs.Length <= _call.Count, Errors.Syntax);
+        Call.RequireSyntax(index + _inputs.Length <= _call.Count);
         for (int i = 0; i < _inputs.Length; i++)
         {
             _inputs[i] = _inputs[i] with { Weight = _call.FloatAt(index + i, "ERR weight value is not a float") };
@@ -58,16 +64,13 @@ internal sealed class SetAlgebra
 
     /// <summary>Reads the argument of the option AGGREGATE.</summary>
     public void ReadAggregate(int index) =>
-        _aggregate = _call.OptionAt(index) switch
+        Aggregate = _call.OptionAt(index) switch
         {
             "SUM" => Sum,
             "MIN" => double.MinNumber,
             "MAX" => double.MaxNumber,
             _ => throw new CommandException(Errors.Syntax),
         };
-
-    /// <summary>Combines two scores of one member.</summary>
-    public double Aggregate(double total, double score) => _aggregate(total, score);
 
     /// <summary>Returns the result's members. A union repeats a member for each input that has it.</summary>
     public IEnumerable<Member> Apply(SetOperation operation)
@@ -118,9 +121,9 @@ internal sealed class SetAlgebra
         return input.ScoreOf(member.Name);
     }
 
-    private Input Open(string key, bool allowsSortedSets)
+    private Input Open(string key)
     {
-        if (allowsSortedSets && CollectionValues.KindOf(_call.Keys.Find(key)?.ContentType) == ValueKind.SortedSet)
+        if (_call.Info.ValueKind == ValueKind.SortedSet && _call.KindOf(key) == ValueKind.SortedSet)
         {
             var sorted = new SortedSet(_call.Open(key, ValueKind.SortedSet));
             return new Input(sorted.Count, sorted.Read(rank: 0, sorted.Count), name => sorted.ScoreOf(name.Span));

@@ -1,5 +1,3 @@
-using Diststore.Server.Redis.Protocol;
-
 namespace Diststore.Server.Redis.Commands;
 
 /// <summary>An end of a list or a sorted set. The left one has the rank 0, and the lowest score.</summary>
@@ -24,7 +22,7 @@ internal static class Sides
     public static Side SideAt(this Call call, int index, string leftName = "LEFT", string rightName = "RIGHT")
     {
         string name = call.OptionAt(index);
-        Call.Require(name == leftName || name == rightName, Errors.Syntax);
+        Call.RequireSyntax(name == leftName || name == rightName);
         return name == leftName ? Side.Left : Side.Right;
     }
 }

@@ -1,5 +1,3 @@
-using System.Text;
-using Diststore.Server.Formats;
 using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Collections;
 using Diststore.Server.Redis.Protocol;
@@ -16,31 +14,31 @@ internal static class SortedSetCommands
 
     public static readonly CommandInfo[] Rows =
     [
-        new("zadd", -4, Write, static call => Add(call, AddOptions.None), Pages | Grows),
-        new("zincrby", 4, Write, static call => Add(call, AddOptions.Increments), Pages | Grows),
-        new("zrem", -3, Write, Remove, Pages | Removes),
-        new("zpopmin", -2, Write, static call => Pop(call, Side.Left), Pages | Removes),
-        new("zpopmax", -2, Write, static call => Pop(call, Side.Right), Pages | Removes),
-        new("zmpop", -4, Write, PopFromFirstSet, Pages | Removes, KeySpec.CountedAt(1)),
-        BlockingPopRow("bzpopmin", Side.Left),
-        BlockingPopRow("bzpopmax", Side.Right),
+        new("zadd", -4, Write, static call => Add(call, AddOptions.None), Grows),
+        new("zincrby", 4, Write, static call => Add(call, AddOptions.Increments), Grows),
+        new("zrem", -3, Write, Remove, Removes),
+        new("zpopmin", -2, Write, static call => Pop(call, Side.Left), Removes),
+        new("zpopmax", -2, Write, static call => Pop(call, Side.Right), Removes),
+        new("zmpop", -4, Write, PopFromFirstSet, Removes, KeySpec.CountedAt(1)),
+        BlockingPopRow("bzpopmin", Side.Left, Line, PopOne),
+        BlockingPopRow("bzpopmax", Side.Right, Line, PopOne),
         BlockSpec.WithTimeout(
-            new("bzmpop", -5, Write, PopFromFirstSet, Pages | Removes, KeySpec.CountedAt(2)),
+            new("bzmpop", -5, Write, PopFromFirstSet, Removes, KeySpec.CountedAt(2)),
             Line,
             timeoutAt: 1
         ),
-        new("zcard", 2, Read, static call => Count(call, ValueKind.SortedSet), Pages),
-        new("zscore", 3, Read, static call => WriteScore(call, Open(call).ScoreOf(call[2])), Pages),
-        new("zmscore", -3, Read, GetScores, Pages),
-        new("zrank", -3, Read, static call => GetRank(call, Side.Left), Pages),
-        new("zrevrank", -3, Read, static call => GetRank(call, Side.Right), Pages),
-        new("zrandmember", -2, Read, Draw, Pages),
-        new("zscan", -3, Read, static call => Scan(call, ValueKind.SortedSet, ScannerOf), Pages),
+        new("zcard", 2, Read, Count),
+        new("zscore", 3, Read, static call => WriteScore(call, Open(call).ScoreOf(call[2]))),
+        new("zmscore", -3, Read, GetScores),
+        new("zrank", -3, Read, static call => GetRank(call, Side.Left)),
+        new("zrevrank", -3, Read, static call => GetRank(call, Side.Right)),
+        new("zrandmember", -2, Read, Draw),
+        new("zscan", -3, Read, Scan),
         .. SortedSetRanges.Rows,
         .. RowsOf("zunion", SetOperation.Union),
         .. RowsOf("zinter", SetOperation.Intersection),
         .. RowsOf("zdiff", SetOperation.Difference),
-        new("zintercard", -3, Read, CountIntersection, Pages, KeySpec.CountedAt(1)),
+        new("zintercard", -3, Read, CountIntersection, KeySpec: KeySpec.CountedAt(1)),
     ];
 
     [Flags]
@@ -70,30 +68,12 @@ internal static class SortedSetCommands
         var targetAndInputs = new KeySpec(First: 1, Count: 1, CountAt: 2);
         return
         [
-            new(name, -3, Read, call => Combine(call, operation, stores: false), Pages, KeySpec.CountedAt(1)),
-            new(
-                name + "store",
-                -4,
-                Write,
-                call => Combine(call, operation, stores: true),
-                Pages | Grows,
-                targetAndInputs
-            ),
+            new(name, -3, Read, call => Combine(call, operation), KeySpec: KeySpec.CountedAt(1)),
+            new(name + "store", -4, Write, call => Combine(call, operation), Grows, targetAndInputs),
         ];
     }
 
-    private static CommandInfo BlockingPopRow(string name, Side side)
-    {
-        return BlockSpec.WithTimeout(
-            new(name, -3, Write, Evaluate, Pages | Removes, KeySpec.AllButLast),
-            Line,
-            timeoutAt: ^1
-        );
-
-        void Evaluate(Call call) => PopFromFirst(call, ValueKind.SortedSet, side, count: 1, replyLength: 3, PopOne);
-    }
-
-    private static SortedSet Open(Call call) => new(call.Open(call.Key, ValueKind.SortedSet));
+    private static SortedSet Open(Call call) => new(call.Open());
 
     // ZADD, and ZINCRBY, which is ZADD with the option INCR.
     private static void Add(Call call, AddOptions options)
@@ -122,11 +102,7 @@ internal static class SortedSetCommands
             }
         }
 
-        if (changed > 0)
-        {
-            set.Save();
-        }
-
+        set.Save();
         if (options.HasFlag(AddOptions.Increments))
         {
             WriteScore(call, score);
@@ -147,7 +123,7 @@ internal static class SortedSetCommands
             first++;
         }
 
-        Call.Require(first < call.Count && (call.Count - first) % 2 == 0, Errors.Syntax);
+        Call.RequireSyntax(first < call.Count && (call.Count - first) % 2 == 0);
         Call.Require(
             !options.HasFlag(AddOptions.OnlyNew | AddOptions.OnlyExisting),
             "ERR XX and NX options at the same time are not compatible"
@@ -198,15 +174,15 @@ internal static class SortedSetCommands
 
     private static void Remove(Call call)
     {
-        Collection collection = call.Open(call.Key, ValueKind.SortedSet);
-        var set = new SortedSet(collection);
-        RemoveEach(call, collection, name => set.Remove(name));
+        SortedSet set = Open(call);
+        call.ApplyToEach(first: 2, name => set.Remove(name));
+        set.Save();
     }
 
     private static void Pop(Call call, Side side)
     {
         long? count = ReadPopCount(call);
-        List<Member> taken = Take(call.Open(call.Key, ValueKind.SortedSet), side, count ?? 1);
+        List<Member> taken = Take(call.Open(), side, count ?? 1);
         if (count is null && taken is [Member only])
         {
             WriteAsArray(call, only);
@@ -217,15 +193,10 @@ internal static class SortedSetCommands
         }
     }
 
-    private static void PopFromFirstSet(Call call) =>
-        PopFromFirst(call, ValueKind.SortedSet, index => call.SideAt(index, "MIN", "MAX"), PopMany);
+    private static void PopFromFirstSet(Call call) => PopManyFromFirst(call, "MIN", "MAX", PopMany);
 
-    private static void PopOne(Call call, Collection collection, Side side, long count)
-    {
-        Member member = Take(collection, side, count)[0];
-        call.Reply.Bulk(member.Name.Span);
-        call.Reply.Double(member.Score);
-    }
+    private static void PopOne(Call call, Collection collection, Side side, long count) =>
+        WriteWithScore(call, Take(collection, side, count)[0]);
 
     // Unlike other replies, this one has nested pairs in RESP2 too.
     private static void PopMany(Call call, Collection collection, Side side, long count)
@@ -242,7 +213,7 @@ internal static class SortedSetCommands
         var positions = new RankRange(First: 0, Math.Min(count, set.Count));
         List<Member> taken = [.. SortedSetRanges.ReadFrom(set, side, positions)];
         set.Remove(side.RanksOf(positions, set.Count).First, taken.Count);
-        SaveIfChanged(collection, taken.Count);
+        set.Save();
         return taken;
     }
 
@@ -258,9 +229,9 @@ internal static class SortedSetCommands
 
     private static void GetRank(Call call, Side side)
     {
-        Call.Require(call.Count <= 4, Errors.Arity(call.Info.Name));
+        call.RequireArity(call.Count <= 4);
         bool hasScore = call.Count == 4;
-        Call.Require(!hasScore || call.OptionAt(3) == "WITHSCORE", Errors.Syntax);
+        Call.RequireSyntax(!hasScore || call.OptionAt(3) == "WITHSCORE");
         SortedSet set = Open(call);
         if (set.ScoreOf(call[2]) is not { } score)
         {
@@ -288,20 +259,10 @@ internal static class SortedSetCommands
         draw.Reply(call, set.Count, rank => WriteMember(call, set[rank], draw.HasValues));
     }
 
-    // A scan returns scores as strings, also in RESP3.
-    private static Scanner ScannerOf(Collection collection) =>
-        (cursor, count, out next) =>
-            new SortedSet(collection)
-                .Scan(cursor, count, out next)
-                .ConvertAll(static member => new Field(
-                    member.Name,
-                    Encoding.ASCII.GetBytes(Numbers.Format(member.Score))
-                ));
-
     // The result is a new sorted set in memory, so no long sort is needed. Only the commands with STORE save it.
-    private static void Combine(Call call, SetOperation operation, bool stores)
+    private static void Combine(Call call, SetOperation operation)
     {
-        SetAlgebra inputs = OpenInputs(call, call.Command.Keys[(stores ? 1 : 0)..]);
+        SetAlgebra inputs = OpenInputs(call);
         bool hasScores = false;
         for (int i = 2 + call.Command.Keys.Length; i < call.Count; i++)
         {
@@ -314,7 +275,7 @@ internal static class SortedSetCommands
                     i++;
                     inputs.ReadAggregate(i);
                     break;
-                case "WITHSCORES" when !stores:
+                case "WITHSCORES" when !call.Info.MayWrite:
                     hasScores = true;
                     break;
                 default:
@@ -322,7 +283,7 @@ internal static class SortedSetCommands
             }
         }
 
-        Collection result = call.Create(call.Key, ValueKind.SortedSet);
+        Collection result = call.Create();
         var set = new SortedSet(result);
         foreach (Member member in inputs.Apply(operation))
         {
@@ -330,7 +291,7 @@ internal static class SortedSetCommands
             set.Set(member.Name.Span, total is null ? member.Score : inputs.Aggregate(total.Value, member.Score));
         }
 
-        if (stores)
+        if (call.Info.MayWrite)
         {
             Store(call, result);
         }
@@ -340,18 +301,15 @@ internal static class SortedSetCommands
         }
     }
 
-    private static void CountIntersection(Call call)
-    {
-        SetAlgebra inputs = OpenInputs(call, call.Command.Keys);
-        call.Reply.Integer(inputs.CountIntersection(SetAlgebra.ReadLimit(call)));
-    }
+    private static void CountIntersection(Call call) =>
+        call.Reply.Integer(OpenInputs(call).CountIntersection(SetAlgebra.ReadLimit(call)));
 
-    private static SetAlgebra OpenInputs(Call call, string[] keys)
+    private static SetAlgebra OpenInputs(Call call)
     {
         long keyCount = call.IntegerAt(call.Info.Keys.CountAt);
         Call.Require(keyCount > 0, $"ERR at least 1 input key is needed for '{call.Info.Name}' command");
-        Call.Require(keyCount == keys.Length, Errors.Syntax);
-        return new SetAlgebra(call, keys, allowsSortedSets: true);
+        Call.RequireSyntax(keyCount == SetAlgebra.KeysOf(call).Length);
+        return new SetAlgebra(call);
     }
 
     private static void WriteScore(Call call, double? score)
@@ -375,13 +333,17 @@ internal static class SortedSetCommands
         }
 
         call.Reply.Pair();
-        call.Reply.Bulk(member.Name.Span);
-        call.Reply.Double(member.Score);
+        WriteWithScore(call, member);
     }
 
     private static void WriteAsArray(Call call, Member member)
     {
         call.Reply.Array(2);
+        WriteWithScore(call, member);
+    }
+
+    private static void WriteWithScore(Call call, Member member)
+    {
         call.Reply.Bulk(member.Name.Span);
         call.Reply.Double(member.Score);
     }

@@ -1,5 +1,4 @@
 using System.Globalization;
-using Diststore.Server.Formats;
 using Diststore.Server.Redis.Collections;
 using Diststore.Server.Redis.Protocol;
 using static Diststore.Server.Redis.Commands.CommandKind;
@@ -15,25 +14,18 @@ internal static class SortedSetRanges
 {
     public static readonly CommandInfo[] Rows =
     [
-        new("zrange", -4, Read, static call => Get(call, by: null, side: null), Pages),
-        new(
-            "zrangestore",
-            -5,
-            Write,
-            static call => Get(call, by: null, side: null, stores: true),
-            Pages | Grows,
-            KeySpec.Two
-        ),
-        new("zrevrange", -4, Read, static call => Get(call, By.Rank, Side.Right), Pages),
-        new("zrangebyscore", -4, Read, static call => Get(call, By.Score, Side.Left), Pages),
-        new("zrevrangebyscore", -4, Read, static call => Get(call, By.Score, Side.Right), Pages),
-        new("zrangebylex", -4, Read, static call => Get(call, By.Name, Side.Left), Pages),
-        new("zrevrangebylex", -4, Read, static call => Get(call, By.Name, Side.Right), Pages),
-        new("zcount", 4, Read, static call => Count(call, By.Score), Pages),
-        new("zlexcount", 4, Read, static call => Count(call, By.Name), Pages),
-        new("zremrangebyrank", 4, Write, static call => Remove(call, By.Rank), Pages | Removes),
-        new("zremrangebyscore", 4, Write, static call => Remove(call, By.Score), Pages | Removes),
-        new("zremrangebylex", 4, Write, static call => Remove(call, By.Name), Pages | Removes),
+        new("zrange", -4, Read, static call => Get(call)),
+        new("zrangestore", -5, Write, static call => Get(call), Grows, KeySpec.Two),
+        new("zrevrange", -4, Read, static call => Get(call, By.Rank, Side.Right)),
+        new("zrangebyscore", -4, Read, static call => Get(call, By.Score, Side.Left)),
+        new("zrevrangebyscore", -4, Read, static call => Get(call, By.Score, Side.Right)),
+        new("zrangebylex", -4, Read, static call => Get(call, By.Name, Side.Left)),
+        new("zrevrangebylex", -4, Read, static call => Get(call, By.Name, Side.Right)),
+        new("zcount", 4, Read, static call => Count(call, By.Score)),
+        new("zlexcount", 4, Read, static call => Count(call, By.Name)),
+        new("zremrangebyrank", 4, Write, static call => Remove(call, By.Rank), Removes),
+        new("zremrangebyscore", 4, Write, static call => Remove(call, By.Score), Removes),
+        new("zremrangebylex", 4, Write, static call => Remove(call, By.Name), Removes),
     ];
 
     // Returns the number of members to the left of a bound.
@@ -51,7 +43,7 @@ internal static class SortedSetRanges
         set.Read(side.RankOf(positions.First, set.Count), positions.Count, side == Side.Right);
 
     // The older commands have the kind of bounds and the side in their name. ZRANGE leaves both to its options.
-    private static void Get(Call call, By? by, Side? side, bool stores = false)
+    private static void Get(Call call, By? by = null, Side? side = null)
     {
         const long NoLimit = -1;
         bool hasScores = false;
@@ -61,7 +53,7 @@ internal static class SortedSetRanges
         {
             switch (call.OptionAt(i))
             {
-                case "WITHSCORES" when !stores:
+                case "WITHSCORES" when !call.Info.MayWrite:
                     hasScores = true;
                     break;
                 case "LIMIT" when i + 2 < call.Count:
@@ -100,7 +92,7 @@ internal static class SortedSetRanges
         }
 
         IEnumerable<Member> members = ReadFrom(set, side.Value, positions);
-        if (stores)
+        if (call.Info.MayWrite)
         {
             Store(call, members);
         }
@@ -112,7 +104,7 @@ internal static class SortedSetRanges
 
     private static void Store(Call call, IEnumerable<Member> members)
     {
-        Collection target = call.Create(call.Key, ValueKind.SortedSet);
+        Collection target = call.Create();
         var set = new SortedSet(target);
         foreach (Member member in members)
         {
@@ -127,12 +119,8 @@ internal static class SortedSetRanges
     private static void Remove(Call call, By by)
     {
         RankRange ranks = Find(call, by, Side.Left, out SortedSet set);
-        if (ranks.Count > 0)
-        {
-            set.Remove(ranks.First, ranks.Count);
-            set.Save();
-        }
-
+        set.Remove(ranks.First, ranks.Count);
+        set.Save();
         call.Reply.Integer(ranks.Count);
     }
 
@@ -156,7 +144,7 @@ internal static class SortedSetRanges
         return side.RanksOf(RankRange.Between(lower(set), upper(set)), set.Count);
     }
 
-    private static SortedSet Open(Call call) => new(call.Open(call.Command.Keys[^1], ValueKind.SortedSet));
+    private static SortedSet Open(Call call) => new(call.Open(^1));
 
     // A negative offset leaves nothing, and a negative limit leaves all the rest.
     private static RankRange Limit(RankRange positions, long offset, long limit)

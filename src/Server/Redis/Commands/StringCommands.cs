@@ -92,14 +92,11 @@ internal static class StringCommands
         }
     }
 
-    private static bool IsString(EntryHead? head) => CollectionValues.KindOf(head?.ContentType) == ValueKind.String;
-
     // Needs no value.
     private static int LengthOf(Call call)
     {
-        EntryHead? head = call.Keys.Find(call.Key);
-        Call.Require(IsString(head), Errors.WrongType);
-        return head?.ValueBytes ?? 0;
+        Call.Require(call.KindOf(call.Key) == ValueKind.String, Errors.WrongType);
+        return call.Keys.Find(call.Key)?.ValueBytes ?? 0;
     }
 
     private static void Get(Call call) => call.Reply.BulkOrNull(call.StringOf(call.Key));
@@ -109,7 +106,7 @@ internal static class StringCommands
         call.Reply.Array(call.Command.Keys.Length);
         foreach (string key in call.Command.Keys)
         {
-            call.Reply.BulkOrNull(IsString(call.Keys.Find(key)) ? call.Keys.ValueOf(key) : null);
+            call.Reply.BulkOrNull(call.KindOf(key) == ValueKind.String ? call.Keys.ValueOf(key) : null);
         }
     }
 
@@ -149,7 +146,7 @@ internal static class StringCommands
             }
             else if (option is "NX" or "XX")
             {
-                Call.Require(condition is null || condition == option, Errors.Syntax);
+                Call.RequireSyntax(condition is null || condition == option);
                 condition = option;
             }
             else
@@ -212,13 +209,7 @@ internal static class StringCommands
     }
 
     // Redis finds this only when the command runs, so it does not abort a transaction.
-    private static void RequirePairs(Call call)
-    {
-        if (call.Count % 2 == 0)
-        {
-            throw new CommandException(Errors.Arity(call.Info.Name));
-        }
-    }
+    private static void RequirePairs(Call call) => call.RequireArity(call.Count % 2 == 1);
 
     private static void ReplacePairs(Call call)
     {
@@ -291,22 +282,14 @@ internal static class StringCommands
     private static void Add(Call call, long step)
     {
         Call.Require(Numbers.TryParse(call.StringOf(call.Key) ?? "0"u8, out long number), Errors.NoInteger);
-        if (Numbers.AddOrGetError(number, step, out long sum) is { } error)
-        {
-            throw new CommandException(error);
-        }
-
+        Call.RequireNoError(Numbers.AddOrGetError(number, step, out long sum));
         Update(call, IntegerValue.Format(sum), NumberType);
         call.Reply.Integer(sum);
     }
 
     private static void AddFloat(Call call)
     {
-        if (Numbers.AddOrGetError(call.StringOf(call.Key) ?? "0"u8, call[2], out byte[] sum) is { } error)
-        {
-            throw new CommandException(error);
-        }
-
+        Call.RequireNoError(Numbers.AddOrGetError(call.StringOf(call.Key) ?? "0"u8, call[2], out byte[] sum));
         Update(call, sum, NumberType);
         call.Reply.Bulk(sum);
     }
@@ -318,7 +301,7 @@ internal static class StringCommands
         public ExpiryOption ReadNext(Call call, ref int index, string optionWithoutTime)
         {
             string option = call.OptionAt(index);
-            Call.Require(Name is null || Name == option, Errors.Syntax);
+            Call.RequireSyntax(Name is null || Name == option);
             if (option == optionWithoutTime)
             {
                 return this with { Name = option };
@@ -333,7 +316,7 @@ internal static class StringCommands
                 _ => throw new CommandException(Errors.Syntax),
             };
             index++;
-            Call.Require(index < call.Count, Errors.Syntax);
+            Call.RequireSyntax(index < call.Count);
             return new ExpiryOption(option, unit, index);
         }
 

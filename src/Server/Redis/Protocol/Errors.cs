@@ -37,12 +37,8 @@ internal static class Errors
         $"ERR internal error: {exception.GetType().Name}: {exception.Message}";
 
     /// <summary>Returns the text of an error reply, or null for any other reply.</summary>
-    public static string? TextOf(ReadOnlySpan<byte> reply)
-    {
-        // An error reply is "-", the text, and "\r\n".
-        bool isError = reply.Length >= 3 && reply[0] == '-';
-        return isError ? Encoding.UTF8.GetString(reply[1..^2]) : null;
-    }
+    public static string? TextOf(ReadOnlySpan<byte> reply) =>
+        reply is [(byte)'-', _, _, ..] ? Encoding.UTF8.GetString(reply[1..^2]) : null; // without the line end
 
     public static string Arity(string command) => $"ERR wrong number of arguments for '{command}' command";
 

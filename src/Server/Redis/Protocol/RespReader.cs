@@ -13,17 +13,13 @@ namespace Diststore.Server.Redis.Protocol;
 /// True if the connection closes in case this request is refused. The flag is set for protocol errors, for a lack of
 /// memory, and for every inline command.
 /// </param>
-/// <param name="Skipped">
-/// The row of a skipped command. Null if the command was not skipped, or was skipped before its name was complete.
-/// </param>
-/// <param name="LacksMemory">True if the command was skipped at the memory limit.</param>
+/// <param name="IsSkippedSetup">True if a setup command was skipped at the memory limit.</param>
 internal readonly record struct RespRequest(
     byte[][] Arguments,
     int SizeBytes,
     string? Error = null,
     bool ClosesIfRefused = false,
-    CommandInfo? Skipped = null,
-    bool LacksMemory = false
+    bool IsSkippedSetup = false
 );
 
 /// <summary>
@@ -46,7 +42,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
     private const int InitialArgumentBytes = 16 * 1024;
     private const int InitialArgumentCount = 16;
     private const int LineEndBytes = 2;
-    private const byte NoQuote = 0;
+    private const char NoQuote = '\0';
 
     // A command with a value of the largest size needs room for its name, keys and options too.
     private const int ExtraCommandBytes = 64 * 1024;
@@ -60,7 +56,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
     private int _argumentLength; // of the current argument
     private long _argumentBytesToCome; // of the current argument, with its line end; 0 before its "$" line
     private Failure? _skipFailure; // the reason why the current command is skipped; null if it is not
-    private CommandInfo? _skipped;
+    private CommandInfo? _skipped; // the row of the skipped command; null if its name was not complete
 
     /// <summary>True if the client has authenticated, or needs no access token.</summary>
     public bool IsAuthenticated { get; set; }
@@ -233,8 +229,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
             HeldBytes,
             _skipFailure?.Text,
             ClosesIfRefused: lacksMemory,
-            _skipped,
-            lacksMemory
+            IsSkippedSetup: lacksMemory && _skipped?.IsSetupWith is not null
         );
     }
 
@@ -318,17 +313,17 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
     // Moves one word from the line to the list, without its quotes. Returns false if a quote is not closed.
     private static bool TryReadWord(ref ReadOnlySpan<byte> line, List<byte> word)
     {
-        byte openQuote = NoQuote;
+        char openQuote = NoQuote;
         while (!line.IsEmpty)
         {
-            byte current = line[0];
+            char current = (char)line[0];
             bool isQuoted = openQuote != NoQuote;
-            if (!isQuoted && (current == ' ' || current == '\t'))
+            if (!isQuoted && current is ' ' or '\t')
             {
                 break;
             }
 
-            if (!isQuoted && (current == '"' || current == '\''))
+            if (!isQuoted && current is '"' or '\'')
             {
                 openQuote = current;
             }
@@ -342,7 +337,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
             }
             else
             {
-                word.Add(current);
+                word.Add(line[0]);
             }
 
             line = line[1..];
@@ -352,15 +347,8 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
     }
 
     // In double quotes, a backslash escapes as in C. In single quotes, it escapes only the quote.
-    private static bool BeginsWithEscape(ReadOnlySpan<byte> line, byte openQuote)
-    {
-        if (line.Length < 2 || line[0] != '\\')
-        {
-            return false;
-        }
-
-        return openQuote == '"' || line[1] == openQuote;
-    }
+    private static bool BeginsWithEscape(ReadOnlySpan<byte> line, char openQuote) =>
+        line is [(byte)'\\', byte next, ..] && (openQuote == '"' || next == openQuote);
 
     // Returns the byte that the escape sequence at the start of the line stands for. Advances the line to the last
     // byte of that sequence.

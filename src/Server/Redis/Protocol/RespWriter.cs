@@ -106,6 +106,13 @@ internal sealed class RespWriter(int protocol = 2)
 
     public void Bulk(string text) => Bulk(Encoding.UTF8.GetBytes(text));
 
+    /// <summary>Writes two bulk strings, such as a name and its value in a <see cref="Map"/>.</summary>
+    public void Bulks(string first, string second)
+    {
+        Bulk(first);
+        Bulk(second);
+    }
+
     /// <summary>Writes a string in which each character stands for one byte (Latin-1), or a null reply.</summary>
     public void Latin1BulkOrNull(string? item) => BulkOrNull(item is null ? null : Encoding.Latin1.GetBytes(item));
 

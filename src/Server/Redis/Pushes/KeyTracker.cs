@@ -404,7 +404,7 @@ internal sealed partial class KeyTracker(
         var writer = new RespWriter(protocol);
         if (keys is null)
         {
-            writer.BulkOrNull(null);
+            writer.Null();
         }
         else
         {

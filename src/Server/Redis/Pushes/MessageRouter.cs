@@ -174,7 +174,7 @@ internal sealed partial class MessageRouter(
                 link = _link;
             }
 
-            bool isOpen = await cluster.WithinMaxWaitAsync(new ValueTask<bool>(link), began, late: false);
+            bool isOpen = await cluster.WithinMaxWaitAsync(new ValueTask<bool>(link), late: false, began);
             lock (_lock)
             {
                 // The link may have ended during the wait. Subscribers of an ended link would get no messages.
@@ -213,15 +213,6 @@ internal sealed partial class MessageRouter(
             }
 
             return removed;
-        }
-    }
-
-    /// <summary>Returns whether a client has any subscription.</summary>
-    public bool IsSubscribed(Mailbox mailbox)
-    {
-        lock (_lock)
-        {
-            return CountSubscriptions(mailbox, SubscriptionKind.Channel) + _shardChannels.NamesOf(mailbox).Count > 0;
         }
     }
 
@@ -267,30 +258,8 @@ internal sealed partial class MessageRouter(
     }
 
     /// <summary>Sends an event of Sentinel to the subscribers of this process that have asked for it by name.</summary>
-    public void SendEvent(string channel, string text)
-    {
-        byte[] payload = RespWriter.Encode(writer => writer.Bulk(text));
-        lock (_lock)
-        {
-            SendTo(_channels.Of(channel), "message", channel);
-            foreach (string pattern in _patterns.Names.Where(PrimaryAnnouncer.IsEvent))
-            {
-                if (Glob.Matches(Encoding.Latin1.GetBytes(pattern), Encoding.Latin1.GetBytes(channel)))
-                {
-                    SendTo(_patterns.Of(pattern), "pmessage", pattern, channel);
-                }
-            }
-        }
-
-        void SendTo(IReadOnlyCollection<Mailbox> mailboxes, params ReadOnlySpan<string> words)
-        {
-            Push push = pushes.Create(payload, isTailCounted: false, words);
-            foreach (Mailbox mailbox in mailboxes)
-            {
-                mailbox.TryAdd(push);
-            }
-        }
-    }
+    public void SendEvent(string channel, string text) =>
+        Deliver(new Message(Encoding.Latin1.GetBytes(channel), Encoding.UTF8.GetBytes(text)), isEvent: true);
 
     private static bool NeedLink(IEnumerable<string> names) => !names.All(PrimaryAnnouncer.IsEvent);
 
@@ -329,7 +298,7 @@ internal sealed partial class MessageRouter(
             : _channels.NamesOf(mailbox).Count + _patterns.NamesOf(mailbox).Count;
 
     private ValueTask<MessageReply> ExchangeAsync(MessageRequest request, long? began = null) =>
-        cluster.WithinMaxWaitAsync(bus.ExchangeAsync(request), began ?? cluster.Time.GetTimestamp(), TimedOut);
+        cluster.WithinMaxWaitAsync(bus.ExchangeAsync(request), TimedOut, began);
 
     private Task<bool> OpenLink()
     {
@@ -352,7 +321,7 @@ internal sealed partial class MessageRouter(
                 _matchingSince = cluster.Time.GetTimestamp();
                 if (reply.Messages is { } messages)
                 {
-                    int[] receivers = Array.ConvertAll(messages, Deliver);
+                    int[] receivers = Array.ConvertAll(messages, message => Deliver(message, isEvent: false));
                     // The higher Number confirms this reply to the primary. The next poll also reports how many
                     // receivers each message had.
                     poll = poll with { Number = poll.Number + 1, Receivers = receivers };
@@ -454,7 +423,7 @@ internal sealed partial class MessageRouter(
 
     // Adds a message to the mailboxes of its subscribers, and returns the number of receivers. A message without a
     // payload comes from CountSubscribersAsync in any process, and only counts the subscribers of the channel.
-    private int Deliver(Message message)
+    private int Deliver(Message message, bool isEvent)
     {
         string channel = Encoding.Latin1.GetString(message.Channel);
         int receivers = 0;
@@ -480,7 +449,15 @@ internal sealed partial class MessageRouter(
 
             foreach (string pattern in _patterns.Names.ToArray())
             {
-                LimitMatchingTime();
+                if (!isEvent)
+                {
+                    LimitMatchingTime();
+                }
+                else if (!PrimaryAnnouncer.IsEvent(pattern))
+                {
+                    continue;
+                }
+
                 IReadOnlyCollection<Mailbox> patternSubscribers = _patterns.Of(pattern);
                 if (patternSubscribers.Count > 0 && Glob.Matches(Encoding.Latin1.GetBytes(pattern), message.Channel))
                 {

@@ -115,8 +115,13 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         {
             case "TRACKING" when arguments.Length > 2:
                 return await SetTrackingAsync(arguments);
+            case "CACHING" when arguments.Length == 3 && Tracking is null:
+                return "ERR CLIENT CACHING can be called only when the client is in tracking mode";
+            // In Redis, CLIENT CACHING selects whether the next read is tracked. Here the command has no effect,
+            // because all reads are tracked. The client only gets more invalidations than it needs.
             case "CACHING" when arguments.Length == 3:
-                return AcceptCaching();
+                replies.Ok();
+                return null;
             case "GETREDIR" when arguments.Length == 2:
                 replies.Integer(Tracking?.RedirectSessionId ?? -1); // as in Redis, -1 means that tracking is off
                 return null;
@@ -151,11 +156,14 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         }
 
         string[] names = [.. channels.Select(Encoding.Latin1.GetString)];
-        Failure? failure = await backend.Messages.SubscribeAsync(mailbox, names, kind, ConfirmOne);
+        Failure? failure = await backend.Messages.SubscribeAsync(
+            mailbox,
+            names,
+            kind,
+            confirm: (name, count) => WriteConfirmation(command, name, count)
+        );
         OnSubscriptionsChanged();
         return failure;
-
-        void ConfirmOne(string name, int count) => WriteConfirmation(command, name, count);
     }
 
     /// <summary>Executes UNSUBSCRIBE or a relative.</summary>
@@ -205,7 +213,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
 
     private void OnSubscriptionsChanged()
     {
-        IsSubscribed = backend.Messages.IsSubscribed(mailbox);
+        IsSubscribed = Enum.GetValues<SubscriptionKind>().Any(kind => backend.Messages.CountNames(mailbox, kind) > 0);
 
         // Confirmations count against the memory limit, like other pushes. Otherwise each client that does not read
         // could keep megabytes beyond the limit.
@@ -246,43 +254,15 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
             return error;
         }
 
-        var matching = new List<byte[]>();
-        // Matching can be slow, so other connections run between the chunks.
-        foreach (string[] chunk in backend.Messages.SubscribedNames(kind).Chunk(Pipeline.MaxCommandsAtOnce))
-        {
-            await mailbox.Client.YieldAsync();
-            foreach (byte[] channel in chunk.Select(Encoding.Latin1.GetBytes))
-            {
-                bool isAllowed = CheckChannel(mailbox.Client.AllowedKeyPrefix, channel, isPattern: false) is null;
-                if (isAllowed && Glob.Matches(pattern, channel))
-                {
-                    matching.Add(channel);
-                }
-            }
-        }
-
-        int channelBytes = matching.Sum(static channel => channel.Length + Command.ArgumentOverheadBytes);
-        if (!mailbox.Client.TryHoldReplies(replies.Length + channelBytes))
-        {
-            return Failure.NoMemory;
-        }
-
-        replies.Array(matching.Count);
-        matching.ForEach(channel => replies.Bulk(channel));
-        return null;
+        var channels = new MatchingNames(mailbox.Client, pattern);
+        await channels.AddAsync(backend.Messages.SubscribedNames(kind).Select(AllowedChannelOrNull));
+        return channels.WriteTo(replies);
     }
 
-    // In Redis, CLIENT CACHING selects whether the next read is tracked. Here the command has no effect, because all
-    // reads are tracked. The client only gets more invalidations than it needs.
-    private string? AcceptCaching()
+    private byte[]? AllowedChannelOrNull(string name)
     {
-        if (Tracking is null)
-        {
-            return "ERR CLIENT CACHING can be called only when the client is in tracking mode";
-        }
-
-        replies.Ok();
-        return null;
+        byte[] channel = Encoding.Latin1.GetBytes(name);
+        return CheckChannel(mailbox.Client.AllowedKeyPrefix, channel, isPattern: false) is null ? channel : null;
     }
 
     // CLIENT TRACKING ON|OFF [options]
@@ -339,13 +319,8 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
             bool hasValue = i + 1 < arguments.Length;
             switch (Call.Option(arguments[i]))
             {
-                case "REDIRECT" when hasValue:
+                case "REDIRECT" when hasValue && Numbers.TryParse(arguments[i + 1], out redirect):
                     i++;
-                    if (!Numbers.TryParse(arguments[i], out redirect))
-                    {
-                        return null;
-                    }
-
                     break;
                 case "PREFIX" when hasValue:
                     i++;

@@ -38,7 +38,7 @@ internal sealed class SentinelCommands(Backend backend, IClient client, RespWrit
                 return null;
             case "GET-MASTER-ADDR-BY-NAME":
                 reply.Array(2);
-                WritePair(master.IdnHost, $"{master.Port}");
+                reply.Bulks(master.IdnHost, $"{master.Port}");
                 return null;
             case "MASTER" when locations.IsPrimaryLost:
                 return Errors.LostPrimary; // after the flag s_down, node-redis would not ask the next address
@@ -64,16 +64,10 @@ internal sealed class SentinelCommands(Backend backend, IClient client, RespWrit
     private void Describe(string name, Uri address, string flags, int otherCount)
     {
         reply.Map(pairs: 5);
-        WritePair("name", name);
-        WritePair("ip", address.IdnHost);
-        WritePair("port", $"{address.Port}");
-        WritePair("flags", flags);
-        WritePair("num-other-sentinels", $"{otherCount}");
-    }
-
-    private void WritePair(string first, string second)
-    {
-        reply.Bulk(first);
-        reply.Bulk(second);
+        reply.Bulks("name", name);
+        reply.Bulks("ip", address.IdnHost);
+        reply.Bulks("port", $"{address.Port}");
+        reply.Bulks("flags", flags);
+        reply.Bulks("num-other-sentinels", $"{otherCount}");
     }
 }

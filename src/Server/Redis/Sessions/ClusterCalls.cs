@@ -58,7 +58,7 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
     public ValueTask<ReadResult> GetAsync(string key)
     {
         ValueTask<ReadResult> read = store.GetAsync(key, OptionsOf(isStrong: false));
-        return read.IsCompletedSuccessfully ? read : WithinMaxWaitAsync(read, time.GetTimestamp(), TimedOutRead);
+        return read.IsCompletedSuccessfully ? read : WithinMaxWaitAsync(read, TimedOutRead);
     }
 
     /// <summary>
@@ -68,25 +68,26 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
     public ValueTask<MultiGetResult> GetManyAsync(string[] keys, bool isStrong) =>
         WithinMaxWaitAsync(
             store.ReadManyAsync(new MultiGetRequest(keys, OptionsOf(isStrong))),
-            time.GetTimestamp(),
             new MultiGetResult(TimedOutRead, Entries: [], Next: null)
         );
 
-    /// <summary>
-    /// Lists a page of keys. The wait, by default <see cref="MaxWait"/>, counts from the timestamp
-    /// <paramref name="began"/>.
-    /// </summary>
-    public ValueTask<ListResult> ListAsync(ListQuery query, long began, TimeSpan? maxWait = null)
+    /// <summary>Lists a page of keys. It waits like <see cref="WithinMaxWaitAsync"/>.</summary>
+    public ValueTask<ListResult> ListAsync(ListQuery query, long? began = null, TimeSpan? maxWait = null)
     {
         var timedOut = new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Node: "", NoAnswer);
-        return WithinMaxWaitAsync(store.ListAsync(query), began, timedOut, maxWait);
+        return WithinMaxWaitAsync(store.ListAsync(query), timedOut, began, maxWait);
     }
 
     /// <summary>
     /// Returns the result of a call, or <paramref name="late"/> if <see cref="MaxWait"/> has passed since the timestamp
-    /// <paramref name="began"/>. A caller can choose another <paramref name="maxWait"/>.
+    /// <paramref name="began"/>, or else since now. A caller can choose another <paramref name="maxWait"/>.
     /// </summary>
-    public async ValueTask<T> WithinMaxWaitAsync<T>(ValueTask<T> call, long began, T late, TimeSpan? maxWait = null)
+    public async ValueTask<T> WithinMaxWaitAsync<T>(
+        ValueTask<T> call,
+        T late,
+        long? began = null,
+        TimeSpan? maxWait = null
+    )
     {
         if (call.IsCompleted)
         {
@@ -96,7 +97,7 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
         Task<T> result = call.AsTask();
         // The cast is needed because only a task without a result allows SuppressThrowing.
         await ((Task)result)
-            .WaitAsync(TimeLeft(began, maxWait ?? MaxWait), time)
+            .WaitAsync(TimeLeft(began ?? time.GetTimestamp(), maxWait ?? MaxWait), time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         if (!result.IsCompleted)
         {

@@ -15,10 +15,10 @@ namespace Diststore.Server.Redis.Sessions;
 /// </summary>
 /// <param name="backend">The cluster.</param>
 /// <param name="client">The connection.</param>
-/// <param name="database">The client's database.</param>
+/// <param name="database">The database; null for all.</param>
 /// <param name="runs">Sends the client's runs.</param>
 /// <param name="reply">Receives the reply.</param>
-internal sealed partial class Flush(Backend backend, IClient client, int database, ClientRuns runs, RespWriter reply)
+internal sealed partial class Flush(Backend backend, IClient client, int? database, ClientRuns runs, RespWriter reply)
 {
     // Once a flush may have deleted keys, it retries after an error, so that it survives a failover. The flush gives up
     // after this time without progress.
@@ -33,30 +33,10 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         client.Disconnected.IsCancellationRequested
         && Cluster.Time.GetElapsedTime(_began) >= ClusterCalls.MaxWaitWithoutClient;
 
-    /// <summary>Executes FLUSHALL. Writes its reply, or returns the failure.</summary>
-    public Task<Failure?> FlushAllAsync(byte[][] arguments) =>
-        ExecuteAsync(arguments, prefix: "", includes: static _ => true, receipts: "");
-
-    /// <summary>Executes FLUSHDB. Writes its reply, or returns the failure.</summary>
-    public Task<Failure?> FlushDatabaseAsync(byte[][] arguments)
+    /// <summary>Writes the reply, or returns the failure.</summary>
+    public async Task<Failure?> ExecuteAsync(byte[][] arguments)
     {
-        // Database 0 has no prefix, so its listing has the keys of all databases.
-        return ExecuteAsync(
-            arguments,
-            Databases.PrefixOf(database),
-            key => database > 0 || IsInDatabase0(key),
-            Receipts.IdPrefixOf(database)
-        );
-    }
-
-    private async Task<Failure?> ExecuteAsync(
-        byte[][] arguments,
-        string prefix,
-        Func<string, bool> includes,
-        string receipts
-    )
-    {
-        if (FindRefusal(arguments, deletesDatabase0: prefix == "") is { } refusal)
+        if (FindRefusal(arguments) is { } refusal)
         {
             return refusal;
         }
@@ -68,8 +48,8 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
 
         try
         {
-            Failure? error = await DeleteReceiptsAsync(receipts);
-            error ??= await DeleteByPrefixAsync(prefix, includes);
+            Failure? error = await DeleteReceiptsAsync();
+            error ??= await DeleteKeysAsync();
             if (error is null)
             {
                 reply.Ok();
@@ -90,11 +70,12 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         }
     }
 
-    private Failure? FindRefusal(byte[][] arguments, bool deletesDatabase0)
+    private Failure? FindRefusal(byte[][] arguments)
     {
         // Database 0 also holds the keys of HTTP clients, such as configuration and leases. Some caching libraries send
         // FLUSHDB to clear their cache, and would delete the keys of HTTP clients too. So a flush of database 0 needs
         // an admin's access token and Redis:AllowFlush.
+        bool deletesDatabase0 = database is null or 0;
         if (deletesDatabase0 && client.Rights < Rights.Admin)
         {
             return Failure.Denied("NOPERM FLUSHALL, and FLUSHDB in database 0, need the token of an admin");
@@ -106,53 +87,38 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
                 + "so they need Redis:AllowFlush=true; or use another database";
         }
 
-        byte[][] options = arguments[1..];
-        if (options.Length == 0)
-        {
-            return null;
-        }
-
         // ASYNC is accepted and ignored. In Redis, ASYNC only delays the release of the memory.
-        bool isValid = options.Length == 1 && Call.Option(options[0]) is "SYNC" or "ASYNC";
+        bool isValid =
+            arguments.Length == 1 || (arguments.Length == 2 && Call.Option(arguments[1]) is "SYNC" or "ASYNC");
         return isValid ? null : Errors.Syntax;
     }
 
-    private static bool IsInDatabase0(string storedKey) => Databases.FromStored(database: 0, storedKey) is not null;
+    // Database 0 has no prefix, so its listing has the keys of all databases.
+    private bool Includes(string storedKey) =>
+        database != 0 || Databases.FromStored(database: 0, storedKey) is not null;
 
     // The receipts go first. Otherwise one could bring a key back behind the listing. An earlier run with an unknown
     // outcome could do that too, but RunSender settles it before these runs.
-    private async Task<Failure?> DeleteReceiptsAsync(string idPrefix)
+    private async Task<Failure?> DeleteReceiptsAsync()
     {
+        string idPrefix = database is { } number ? Receipts.IdPrefixOf(number) : "";
         string after = "";
+        Failure? error;
         do
         {
             Command step = Receipts.Flush(idPrefix, client.AllowedKeyPrefix, after);
-            RunOutcome outcome = await runs.SendAsync([step], mayWrite: true);
-            if (outcome.Result is null)
-            {
-                return outcome.Failure;
-            }
+            error = await runs.SendAloneAsync(step, OnReply);
+        } while (error is null && after.Length > 0 && !IsAbandoned);
+        return error;
 
-            if (outcome.Result.Replies[0] is not { } next)
-            {
-                return Failure.Unknown("the reply was lost");
-            }
-
-            if (Errors.TextOf(next) is { } error)
-            {
-                return error;
-            }
-
-            after = Encoding.UTF8.GetString(next);
-        } while (after.Length > 0 && !IsAbandoned);
-        return null;
+        void OnReply(byte[] next) => after = Encoding.UTF8.GetString(next);
     }
 
-    // Deletes each key that begins with the prefix, passes the filter "includes", and is allowed by the client's access
-    // token. Returns the error, or null. The keys come from a snapshot. Otherwise the flush would never end if clients
-    // add keys faster than the flush deletes them.
-    private async Task<Failure?> DeleteByPrefixAsync(string prefix, Func<string, bool> includes)
+    // Deletes each key that the client's access token allows. Returns the error, or null. The keys come from a
+    // snapshot. Otherwise the flush would never end if clients add keys faster than the flush deletes them.
+    private async Task<Failure?> DeleteKeysAsync()
     {
+        string prefix = Databases.PrefixOf(database ?? 0);
         if (KeyScans.IntersectPrefixes(prefix, client.AllowedKeyPrefix) is not { } allowedPrefix)
         {
             return null; // the client may use no key with this prefix, so there is nothing to delete
@@ -168,17 +134,8 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         long lastProgressAt = Cluster.Time.GetTimestamp();
         while (!IsAbandoned && !Cluster.Stopping.IsCancellationRequested)
         {
-            ListResult page = await Cluster.ListAsync(query, Cluster.Time.GetTimestamp());
-            Failure? error;
-            if (page.IsAvailable)
-            {
-                error = await DeletePageAsync(page, includes);
-            }
-            else
-            {
-                error = Failure.NothingDone(page.Detail);
-            }
-
+            ListResult page = await Cluster.ListAsync(query);
+            Failure? error = page.IsAvailable ? await DeletePageAsync(page) : Failure.NothingDone(page.Detail);
             if (error is null && page.Next is null)
             {
                 return null;
@@ -203,9 +160,9 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         return Failure.NothingDone(IsAbandoned ? "the client has gone" : "this process stops");
     }
 
-    private async Task<Failure?> DeletePageAsync(ListResult page, Func<string, bool> includes)
+    private async Task<Failure?> DeletePageAsync(ListResult page)
     {
-        string[] keys = [.. page.Keys.Select(static key => key.Key).Where(includes)];
+        string[] keys = [.. page.Keys.Select(static key => key.Key).Where(Includes)];
 
         // After an unknown outcome, even an empty page needs a run. Otherwise the earlier delete could still be on its
         // way, and take effect after the flush has replied.
@@ -214,25 +171,14 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
             return null;
         }
 
-        Failure? error = await RunAsync(InternalCommands.Delete(keys));
+        RunOutcome outcome = await runs.SendAsync([InternalCommands.Delete(keys)], mayWrite: true);
+        Failure? error = outcome.Result is { } result ? Errors.TextOf(result.Replies[0]) : outcome.Failure;
         if (error is null or { Kind: FailureKind.Unknown })
         {
             _mayHaveDeleted = true;
         }
 
         return error;
-    }
-
-    // Sends one command to the primary as a run. Returns the error of the run or of the command, or null.
-    private async Task<Failure?> RunAsync(Command command)
-    {
-        RunOutcome outcome = await runs.SendAsync([command], mayWrite: true);
-        if (outcome.Result is null)
-        {
-            return outcome.Failure;
-        }
-
-        return Errors.TextOf(outcome.Result.Replies[0]);
     }
 
     [LoggerMessage(

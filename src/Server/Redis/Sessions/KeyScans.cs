@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
@@ -53,7 +52,7 @@ internal sealed class KeyScans(ClusterCalls cluster, IClient client, int databas
             return error.Message;
         }
 
-        var keys = new List<byte[]>();
+        var keys = new MatchingNames(client, options.Pattern);
         long nextCursor = 0; // 0 ends the scan
         if (NarrowToAllowedKeys(Databases.PrefixOf(database)) is { } prefix)
         {
@@ -65,11 +64,11 @@ internal sealed class KeyScans(ClusterCalls cluster, IClient client, int databas
             }
 
             ListedKey[] ofType = Array.FindAll(page.Keys, key => HasType(key.ContentType, options.Type));
-            await AddMatchingKeysAsync(ofType, options.Pattern, keys);
+            await keys.AddAsync(ofType.Select(ClientKeyOf));
             nextCursor = page.NextCursor ?? 0;
         }
 
-        return WriteKeys(keys, nextCursor.ToString(CultureInfo.InvariantCulture));
+        return keys.WriteTo(reply, $"{nextCursor}");
     }
 
     /// <summary>Returns whether a key passes the option TYPE, which is null if it is absent.</summary>
@@ -95,8 +94,7 @@ internal sealed class KeyScans(ClusterCalls cluster, IClient client, int databas
             return patternError;
         }
 
-        var keys = new List<byte[]>();
-        long bytes = 0;
+        var keys = new MatchingNames(client, pattern);
         foreach (string prefix in StoredPrefixesOf(database, _allowedPrefix, pattern))
         {
             Failure? error = await ReadPagesAsync(prefix, ListFields.Keys, OnPageAsync);
@@ -106,12 +104,12 @@ internal sealed class KeyScans(ClusterCalls cluster, IClient client, int databas
             }
         }
 
-        return WriteKeys(keys, cursor: null);
+        return keys.WriteTo(reply);
 
         async ValueTask<Failure?> OnPageAsync(ListResult page)
         {
-            bytes += await AddMatchingKeysAsync(page.Keys, pattern, keys);
-            return bytes > Command.MaxBytes ? "ERR the matching keys come to more than 4 MiB; use SCAN" : null;
+            await keys.AddAsync(page.Keys.Select(ClientKeyOf));
+            return keys.SizeBytes > Command.MaxBytes ? "ERR the matching keys come to more than 4 MiB; use SCAN" : null;
         }
     }
 
@@ -184,7 +182,8 @@ internal sealed class KeyScans(ClusterCalls cluster, IClient client, int databas
                 return Failure.NothingDone(page.Detail);
             }
 
-            await AddMatchingKeysAsync(page.Keys, pattern: [(byte)'*'], keys);
+            await client.YieldAsync();
+            keys.AddRange(page.Keys.Select(ClientKeyOf).OfType<byte[]>());
             bool isInOtherDatabase =
                 database == 0
                 && string.CompareOrdinal(page.Next, BeforeOtherDatabases) > 0
@@ -233,45 +232,8 @@ internal sealed class KeyScans(ClusterCalls cluster, IClient client, int databas
         return null;
     }
 
-    // Adds the matching keys of a page to "keys". Returns the memory of the added keys, in bytes.
-    private async ValueTask<long> AddMatchingKeysAsync(ListedKey[] page, byte[] pattern, List<byte[]> keys)
-    {
-        long bytes = 0;
-        foreach (ListedKey[] chunk in page.Chunk(Pipeline.MaxCommandsAtOnce))
-        {
-            await client.YieldAsync();
-            foreach (string stored in chunk.Select(static key => key.Key))
-            {
-                if (Databases.FromStored(database, stored) is { } key && Glob.Matches(pattern, key))
-                {
-                    keys.Add(key);
-                    bytes += key.Length + Command.ArgumentOverheadBytes;
-                }
-            }
-        }
-
-        return bytes;
-    }
-
-    // Writes the reply to SCAN, or the reply to KEYS if the cursor is null. Returns the error, or null.
-    private Failure? WriteKeys(List<byte[]> keys, string? cursor)
-    {
-        int keyBytes = keys.Sum(static key => key.Length + Command.ArgumentOverheadBytes);
-        if (!client.TryHoldReplies(reply.Length + keyBytes))
-        {
-            return Failure.NoMemory;
-        }
-
-        if (cursor is not null)
-        {
-            reply.Array(2);
-            reply.Bulk(cursor);
-        }
-
-        reply.Array(keys.Count);
-        keys.ForEach(key => reply.Bulk(key));
-        return null;
-    }
+    // Returns null for a key of another database.
+    private byte[]? ClientKeyOf(ListedKey key) => Databases.FromStored(database, key.Key);
 
     /// <summary>
     /// Returns the stored prefixes that together cover all allowed keys that can match a pattern. A key is stored

@@ -113,7 +113,7 @@ internal sealed class Pipeline(Backend backend, IClient client, ClientRuns runs,
             case BlockingRoute blocking:
                 return new ValueTask(ExecuteBlockingAsync(first, blocking));
             case not null when HasFailed:
-                FailCommands(CollectSteps(maxCommands: int.MaxValue).Count, Failure.EarlierFailed);
+                FailCommands(CollectSteps().Count, Failure.EarlierFailed);
                 return default;
             // A lone GET of a copy can use the who-has query. Strong reads share their calls to the primary instead.
             case ReadRoute when first.Route == ReadRoute.Copies && ReferenceEquals(first.Info, CommandTable.Get):
@@ -327,7 +327,7 @@ internal sealed class Pipeline(Backend backend, IClient client, ClientRuns runs,
     // Publishes the messages of the first commands in one request.
     private async Task PublishAsync()
     {
-        List<Step> steps = CollectSteps(maxCommands: int.MaxValue);
+        List<Step> steps = CollectSteps();
         Message[] messages = [.. steps.Select(static step => PushCommands.MessageOf(step.Info, step.Command))];
         PublishOutcome outcome = await backend.Messages.PublishAsync(messages, backend.Cluster.Time.GetTimestamp());
         if (outcome.Receivers is null)
@@ -393,7 +393,7 @@ internal sealed class Pipeline(Backend backend, IClient client, ClientRuns runs,
 
     // Returns the first steps that fit into one request: either messages, or the commands of a run. A step with a known
     // reply is skipped, and does not end the request.
-    private List<Step> CollectSteps(int maxCommands)
+    private List<Step> CollectSteps(int maxCommands = int.MaxValue)
     {
         bool publishes = _steps.Peek().Route is PublishRoute;
         var steps = new List<Step>(Math.Min(_steps.Count, MaxCommandsAtOnce));
@@ -459,13 +459,9 @@ internal sealed class Pipeline(Backend backend, IClient client, ClientRuns runs,
             Failure? failure = Errors.TextOf(reply);
             FinishCommand(reply, isScript && failure is not null ? ScriptFailure : failure, isForwarded);
         }
-        else if (step.Info.MayWrite)
-        {
-            FailCommand(Errors.ReplyLost, isForwarded);
-        }
         else
         {
-            FailCommand(Failure.NoMemory, isForwarded);
+            FailCommand(step.Info.MayWrite ? Errors.ReplyLost : Failure.NoMemory, isForwarded);
         }
     }
 

@@ -105,9 +105,9 @@ internal sealed class RunSender(ClusterCalls cluster, Random random, int maxValu
             return outcome with { Unsettled = unsettled };
         }
 
-        if (unsettled is not null && await SettleAsync(unsettled, start) is { } failure)
+        if (unsettled is not null && !await TrySettleAsync(unsettled, start))
         {
-            return failure;
+            return RunOutcome.Failed(Failure.NothingDone(ClusterCalls.NoAnswer), unsettled);
         }
 
         // A run that the primary has not reached joins the next request.
@@ -128,14 +128,12 @@ internal sealed class RunSender(ClusterCalls cluster, Random random, int maxValu
     }
 
     // Makes sure that a request whose outcome is unknown cannot take effect later. Otherwise it could overwrite the
-    // client's next write. Returns null if the request is settled, or else the outcome for the client's next command.
-    private async Task<RunOutcome?> SettleAsync(IdempotencyToken unsettled, long began)
+    // client's next write.
+    private async Task<bool> TrySettleAsync(IdempotencyToken unsettled, long began)
     {
         Transaction empty = Transaction.OfRun([InternalCommands.Literal([])], unsettled, maxValueBytes);
         RunOutcome outcome = await WithdrawAsync(empty, began);
-        return outcome.Unsettled is null
-            ? null
-            : RunOutcome.Failed(Failure.NothingDone(ClusterCalls.NoAnswer), unsettled);
+        return outcome.Unsettled is null;
     }
 
     // A result without replies says that the request was withdrawn: no attempt has had an effect, and none will.
@@ -245,8 +243,8 @@ internal sealed class RunSender(ClusterCalls cluster, Random random, int maxValu
         {
             WriteResult result = await cluster.WithinMaxWaitAsync(
                 cluster.Store.WriteAsync(request, stopAttempts.Token),
-                began,
-                late: new WriteResult(WriteOutcome.Unknown, Version: default, Node: "", ClusterCalls.NoAnswer)
+                late: new WriteResult(WriteOutcome.Unknown, Version: default, Node: "", ClusterCalls.NoAnswer),
+                began
             );
             _recentPosition.Update(result);
             if (result.Run is not null)

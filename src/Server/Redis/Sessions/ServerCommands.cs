@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
@@ -15,17 +14,11 @@ namespace Diststore.Server.Redis.Sessions;
 /// <param name="reply">Receives the replies. This writer also holds the session's version of the protocol.</param>
 internal sealed class ServerCommands(Backend backend, IClient client, RespWriter reply)
 {
-    private const string DefaultUser = "default";
     private const string WrongAccessTokenError = "WRONGPASS invalid username-password pair or user is disabled.";
     private const string NoTokenRequiredError =
         "ERR AUTH <password> called without any password configured for the default user. "
         + "Are you sure your configuration is correct?";
     private const int MaxNameBytes = 256;
-
-    // The reply to COMMAND, which is the same in RESP2 and RESP3.
-    private static readonly byte[] AllCommandsReply = RespWriter.Encode(static reply =>
-        WriteDescriptions(reply, [.. CommandTable.All])
-    );
 
     private byte[] _clientName = [];
     private byte[] _libraryName = [];
@@ -51,8 +44,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     {
         (long seconds, long ticks) = Math.DivRem((now - DateTimeOffset.UnixEpoch).Ticks, TimeSpan.TicksPerSecond);
         reply.Array(2);
-        reply.Bulk(seconds.ToString(CultureInfo.InvariantCulture));
-        reply.Bulk((ticks / TimeSpan.TicksPerMicrosecond).ToString(CultureInfo.InvariantCulture));
+        reply.Bulks($"{seconds}", $"{ticks / TimeSpan.TicksPerMicrosecond}");
     }
 
     private static string? CheckName(byte[] name)
@@ -98,9 +90,6 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
 
     public Failure? SlowLog(byte[][] arguments) => backend.SlowLog.Execute(client, arguments, reply);
 
-    /// <summary>Prepares an INFO, a CONFIG or a WAIT. Without a writer, the reply is a known one.</summary>
-    public ServerInfo NewInfo(RespWriter? replies = null) => new(backend, client, Database, replies ?? reply);
-
     // AUTH [user] token
     public Failure? Auth(byte[][] arguments)
     {
@@ -114,7 +103,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
             return Errors.Syntax;
         }
 
-        byte[]? user = arguments.Length == 3 ? arguments[1] : null;
+        byte[] user = arguments.Length == 3 ? arguments[1] : "default"u8.ToArray();
         Failure? error = Authenticate(user, token: arguments[^1]);
         if (error is null)
         {
@@ -124,10 +113,9 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         return error;
     }
 
-    private Failure? Authenticate(byte[]? user, byte[] token)
+    private Failure? Authenticate(byte[] user, byte[] token)
     {
-        string userName = user is null ? DefaultUser : Errors.ToShortText(user);
-        bool isValid = client.TryAuthenticate(userName, Encoding.UTF8.GetString(token));
+        bool isValid = client.TryAuthenticate(Errors.ToShortText(user), Encoding.UTF8.GetString(token));
         return isValid ? null : Failure.Denied(WrongAccessTokenError);
     }
 
@@ -206,33 +194,18 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
 
         reply.Protocol = (int)protocol;
         _clientName = name;
-        WriteHelloReply();
-        return null;
-    }
-
-    private void WriteHelloReply()
-    {
         reply.Map(pairs: 7);
-        WritePair("server", "redis");
-        WritePair("version", ServerInfo.RedisVersion);
-        WritePair("proto", reply.Protocol);
-        WritePair("id", Id);
-        WritePair("mode", "standalone");
-        WritePair("role", "master");
+        reply.Bulks("server", "redis");
+        reply.Bulks("version", ServerInfo.RedisVersion);
+        reply.Bulk("proto");
+        reply.Integer(protocol);
+        reply.Bulk("id");
+        reply.Integer(Id);
+        reply.Bulks("mode", "standalone");
+        reply.Bulks("role", "master");
         reply.Bulk("modules");
         reply.Array(0);
-    }
-
-    private void WritePair(string name, string value)
-    {
-        reply.Bulk(name);
-        reply.Bulk(value);
-    }
-
-    private void WritePair(string name, long value)
-    {
-        reply.Bulk(name);
-        reply.Integer(value);
+        return null;
     }
 
     public Failure? Client(byte[][] arguments)
@@ -287,32 +260,29 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
 
                 return null;
             case "INFO" when arguments.Length <= 2:
-                reply.Raw(AllCommandsReply);
+                WriteDescriptions([.. CommandTable.All]);
                 return null;
             case "INFO" when arguments.Length <= 2 + CommandTable.All.Count:
-                WriteDescriptions(reply, [.. arguments.Skip(2).Select(static name => CommandTable.Find(name))]);
+                WriteDescriptions([.. arguments.Skip(2).Select(static name => CommandTable.Find(name))]);
                 return null;
             default:
                 return Errors.UnknownSubcommand(arguments);
         }
     }
 
-    private static void WriteDescriptions(RespWriter reply, CommandInfo?[] commands)
+    private void WriteDescriptions(CommandInfo?[] commands)
     {
         reply.Array(commands.Length);
-        foreach (CommandInfo? command in commands)
-        {
-            WriteDescription(reply, command);
-        }
+        Array.ForEach(commands, WriteDescription);
     }
 
     // A description has the name, the arity, the flags, the positions of the first and the last key, and the step
     // between keys.
-    private static void WriteDescription(RespWriter reply, CommandInfo? command)
+    private void WriteDescription(CommandInfo? command)
     {
         if (command is null)
         {
-            reply.BulkOrNull(null);
+            reply.Null();
             return;
         }
 

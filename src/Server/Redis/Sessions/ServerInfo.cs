@@ -99,7 +99,7 @@ internal sealed class ServerInfo(Backend backend, IClient client, int database, 
             return Errors.NoInteger;
         }
 
-        ListResult page = await _cluster.ListAsync(ListQuery.OfTotals, _cluster.Time.GetTimestamp());
+        ListResult page = await _cluster.ListAsync(ListQuery.OfTotals);
         if (page.Totals is not { } totals)
         {
             return Failure.NothingDone(page.Detail);
@@ -133,7 +133,7 @@ internal sealed class ServerInfo(Backend backend, IClient client, int database, 
     {
         if (!_cluster.Store.HasLostPrimary)
         {
-            ListResult page = await _cluster.ListAsync(ListQuery.OfTotals, _cluster.Time.GetTimestamp(), MaxWait);
+            ListResult page = await _cluster.ListAsync(ListQuery.OfTotals, maxWait: MaxWait);
             _totals = page.Totals;
         }
     }
@@ -211,8 +211,7 @@ internal sealed class ServerInfo(Backend backend, IClient client, int database, 
         reply.Map(settings.Length);
         foreach ((string name, object? value) in settings)
         {
-            reply.Bulk(name);
-            reply.Bulk($"{value}");
+            reply.Bulks(name, $"{value}");
         }
     }
 }

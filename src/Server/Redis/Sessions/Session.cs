@@ -19,8 +19,6 @@ internal sealed class Session
 
     private static readonly byte[] QueuedReply = "+QUEUED\r\n"u8.ToArray();
 
-    private readonly Backend _backend;
-    private readonly IClient _client;
     private readonly bool _readsCopies;
     private readonly Pipeline _pipeline;
     private readonly ClientRuns _runs;
@@ -48,13 +46,14 @@ internal sealed class Session
     /// <param name="readsCopies">If true, reads may return copies. Otherwise reads return the newest value.</param>
     public Session(Backend backend, IClient client, bool readsCopies)
     {
-        _backend = backend;
-        _client = client;
+        Backend = backend;
+        Connection = client;
         _readsCopies = readsCopies;
-        _runs = new ClientRuns(backend.Runs, client)
-        {
-            OnTimed = (command, time) => backend.SlowLog.OnEvaluated(this, command, time),
-        };
+        _runs = new ClientRuns(
+            backend.Runs,
+            client,
+            onTimed: (command, time) => backend.SlowLog.OnEvaluated(this, command, time)
+        );
         _pipeline = new Pipeline(backend, client, _runs, Replies)
         {
             // Tracks the keys again, because an earlier write of the same run may have just invalidated them.
@@ -72,9 +71,9 @@ internal sealed class Session
         SkipNext = 2,
     }
 
-    public Backend Backend => _backend;
+    public Backend Backend { get; }
 
-    public IClient Connection => _client;
+    public IClient Connection { get; }
 
     /// <summary>Like <see cref="Pushes"/>, but null before its first use. Other sessions read this too.</summary>
     public PushCommands? ExistingPushes => _pushCommands;
@@ -95,8 +94,8 @@ internal sealed class Session
         {
             if (_pushCommands is null)
             {
-                _pushCommands = new PushCommands(_backend, new Mailbox(Server.Id, _client), Replies);
-                _backend.Pushes.Add(_pushCommands.Mailbox);
+                _pushCommands = new PushCommands(Backend, new Mailbox(Server.Id, Connection), Replies);
+                Backend.Pushes.Add(_pushCommands.Mailbox);
             }
 
             return _pushCommands;
@@ -139,7 +138,7 @@ internal sealed class Session
 
     private bool IsTracking => _pushCommands?.Tracking is not null;
 
-    private bool HasWaitingPushes => _pushCommands is not null && !_pushCommands.Mailbox.IsEmpty;
+    private bool HasWaitingPushes => _pushCommands is { Mailbox.IsEmpty: false };
 
     // In RESP2, a subscriber may send only a few commands, because it could not tell other replies from messages.
     private bool IsResp2Subscriber => IsSubscribed && _knownReply.Protocol == 2;
@@ -163,7 +162,7 @@ internal sealed class Session
         if (_pushCommands is not null)
         {
             _pushCommands.Reset();
-            _backend.Pushes.Remove(_pushCommands.Mailbox);
+            Backend.Pushes.Remove(_pushCommands.Mailbox);
             _pushCommands = null;
         }
     }
@@ -176,7 +175,7 @@ internal sealed class Session
     {
         if (!_readsCopies && !IsSubscribed)
         {
-            _client.Disconnect();
+            Connection.Disconnect();
         }
     }
 
@@ -227,10 +226,10 @@ internal sealed class Session
             {
                 // The commands in the socket have waited as long as the failed command, so they must fail too. They are
                 // taken now, because otherwise OnDrained below would clear HasFailed before they run.
-                _client.TakeArrivedCommands();
+                Connection.TakeArrivedCommands();
             }
 
-            if (_client.Disconnected.IsCancellationRequested)
+            if (Connection.Disconnected.IsCancellationRequested)
             {
                 break; // the connection decides whether the other commands run
             }
@@ -248,11 +247,15 @@ internal sealed class Session
 
     // The rows of SessionCommands call the following methods.
 
-    public KeyScans NewScan() => new(_backend.Cluster, _client, Server.Database, Replies);
+    public KeyScans NewScan() => new(Backend.Cluster, Connection, Server.Database, Replies);
 
-    public SentinelCommands NewSentinel() => new(_backend, _client, Replies);
+    // Inside MULTI, the reply is a known one.
+    public ServerInfo NewInfo() => new(Backend, Connection, Server.Database, _multi is null ? Replies : _knownReply);
 
-    public Flush NewFlush() => new(_backend, _client, Server.Database, _runs, Replies);
+    public SentinelCommands NewSentinel() => new(Backend, Connection, Replies);
+
+    public Task<Failure?> FlushAsync(byte[][] arguments, int? database) =>
+        new Flush(Backend, Connection, database, _runs, Replies).ExecuteAsync(arguments);
 
     public Failure? BeginTransaction()
     {
@@ -335,7 +338,7 @@ internal sealed class Session
             return Errors.Arity("ping");
         }
 
-        if (_backend.Cluster.Store.HasLostPrimary && !IsSubscribed && _multi is null)
+        if (Backend.Cluster.Store.HasLostPrimary && !IsSubscribed && _multi is null)
         {
             return new Failure(FailureKind.NothingDone, Errors.LostPrimary);
         }
@@ -427,7 +430,7 @@ internal sealed class Session
                 break;
             }
 
-            if (_pipeline.Count > 0 && !_client.TryHoldCommands(HeldBytes))
+            if (_pipeline.Count > 0 && !Connection.TryHoldCommands(HeldBytes))
             {
                 break;
             }
@@ -448,9 +451,15 @@ internal sealed class Session
 
         LastCommand = info;
         byte[][] arguments = request.Arguments;
+        if (request.IsSkippedSetup)
+        {
+            OnSetupFailed(Failure.NoMemory); // the client library must send the command again
+            return;
+        }
+
         if (info is null)
         {
-            RefuseUnknown(request);
+            Refuse(request, info: null, keys: [], request.Error ?? Errors.UnknownCommand(arguments));
             return;
         }
 
@@ -466,7 +475,7 @@ internal sealed class Session
         }
 
         int database = _multi?.Database ?? Server.Database;
-        if (info.FindKeys(arguments, database, _client.AllowedKeyPrefix, out string[] keys) is { } error)
+        if (info.FindKeys(arguments, database, Connection.AllowedKeyPrefix, out string[] keys) is { } error)
         {
             bool isKeyDenied = keys.Length > 0;
             Refuse(request, info, keys, new Failure(isKeyDenied ? FailureKind.Denied : FailureKind.Invalid, error));
@@ -496,12 +505,12 @@ internal sealed class Session
             return Errors.Arity(info.Name);
         }
 
-        if (_client.Rights == Rights.None && !info.Has(CommandTraits.BeforeAuthentication))
+        if (Connection.Rights == Rights.None && !info.Has(CommandTraits.BeforeAuthentication))
         {
             return Failure.Denied("NOAUTH Authentication required.");
         }
 
-        if (_client.Rights < Rights.Write && info.MayWrite)
+        if (Connection.Rights < Rights.Write && info.MayWrite)
         {
             return Failure.Denied($"NOPERM this token has no permissions to run the '{info.Name}' command");
         }
@@ -514,7 +523,7 @@ internal sealed class Session
 
         if (
             info.Kind == CommandKind.Publish
-            && PushCommands.CheckMessage(_client.AllowedKeyPrefix, request.Arguments) is { } failure
+            && PushCommands.CheckMessage(Connection.AllowedKeyPrefix, request.Arguments) is { } failure
         )
         {
             return failure;
@@ -553,25 +562,12 @@ internal sealed class Session
             return "ERR a transaction may have at most 4 MiB";
         }
 
-        bool hasMemory = multi.IsAborted || _client.TryHoldCommands(HeldBytes + request.SizeBytes);
+        bool hasMemory = multi.IsAborted || Connection.TryHoldCommands(HeldBytes + request.SizeBytes);
         return hasMemory ? null : Failure.NoMemory;
     }
 
     // The approximate memory of a key. A character of a string takes two bytes.
     private static int SizeOfKey(string key) => Entry.OverheadBytes + (2 * key.Length);
-
-    // Refuses a request that could not be read, or that names no command.
-    private void RefuseUnknown(in RespRequest request)
-    {
-        // If RespReader has skipped a setup command for lack of memory, the client library must send it again.
-        if (request.LacksMemory && request.Skipped?.IsSetupWith is not null)
-        {
-            OnSetupFailed(Failure.NoMemory);
-            return;
-        }
-
-        Refuse(request, info: null, keys: [], request.Error ?? Errors.UnknownCommand(request.Arguments));
-    }
 
     private void Refuse(in RespRequest request, CommandInfo? info, string[] keys, Failure failure)
     {
@@ -585,7 +581,7 @@ internal sealed class Session
         AddReply(RespWriter.ErrorOf(failure.Text));
         if (info is not null)
         {
-            _client.OnCommand(info, keys, failure);
+            Connection.OnCommand(info, keys, failure);
         }
 
         if (request.ClosesIfRefused || LooksLikeHttp(request))
@@ -612,31 +608,10 @@ internal sealed class Session
         _pipeline.Add(new Step(new WorkRoute(WorkAsync, isSetup), info, command, request.SizeBytes, isSilent));
         _waitsForPipeline = true;
 
+        // Without ExecuteAsync, it is a setup command that the primary evaluates, such as SCRIPT LOAD.
         Task<Failure?> WorkAsync() =>
-            info.ExecuteAsync is null ? SendAloneAsync(command) : info.ExecuteAsync(this, command.Arguments);
-    }
-
-    // Sends a setup command that the primary evaluates, such as SCRIPT LOAD, as a run of its own.
-    private async Task<Failure?> SendAloneAsync(Command command)
-    {
-        RunOutcome outcome = await _runs.SendAsync([command], mayWrite: true);
-        if (outcome.Result is null)
-        {
-            return outcome.Failure;
-        }
-
-        if (outcome.Result.Replies[0] is not { } reply)
-        {
-            return Failure.Unknown("the reply was lost");
-        }
-
-        Failure? failure = Errors.TextOf(reply);
-        if (failure is null)
-        {
-            Replies.Raw(reply);
-        }
-
-        return failure;
+            info.ExecuteAsync?.Invoke(this, command.Arguments)
+            ?? _runs.SendAloneAsync(command, onReply: reply => Replies.Raw(reply));
     }
 
     // Closes the connection after a temporary failure, because a client library repeats its setup commands only when it
@@ -645,7 +620,7 @@ internal sealed class Session
     {
         if (failure.IsTemporary)
         {
-            _client.OnSetupFailed(failure.Text);
+            Connection.OnSetupFailed(failure.Text);
         }
 
         if (failure.IsTemporary || failure.Kind == FailureKind.TooManyClients)
@@ -664,18 +639,15 @@ internal sealed class Session
 
         Command[] parts = command.Parts ?? [command];
         IEnumerable<string> readKeys = parts.Where(MayRead).SelectMany(static part => part.Keys);
-        _backend.Tracker.Track(tracking, readKeys);
+        Backend.Tracker.Track(tracking, readKeys);
     }
 
-    private static bool MayRead(Command command)
-    {
-        CommandInfo? info = CommandTable.Find(command.Arguments[0]);
-        return info is not null && info.Kind != CommandKind.Write;
-    }
+    private static bool MayRead(Command command) =>
+        CommandTable.Find(command.Arguments[0]) is { Kind: not CommandKind.Write };
 
     private Command ToCommand(CommandInfo info, byte[][] arguments, string[] keys, int database)
     {
-        ScriptScope? scope = info.Kind == CommandKind.Script ? new(database, _client.AllowedKeyPrefix) : null;
+        ScriptScope? scope = info.Kind == CommandKind.Script ? new(database, Connection.AllowedKeyPrefix) : null;
         return info.ToCommand(arguments, keys, _knownReply.Protocol, scope);
     }
 
@@ -713,15 +685,15 @@ internal sealed class Session
     private void AddBlocking(CommandInfo info, Command command, BlockSpec spec, int bytes)
     {
         // Unlike other commands, this one can keep its memory for any time.
-        if (!_client.TryHoldCommands(HeldBytes + bytes))
+        if (!Connection.TryHoldCommands(HeldBytes + bytes))
         {
-            _client.OnCommand(info, command.Keys, Failure.NoMemory);
+            Connection.OnCommand(info, command.Keys, Failure.NoMemory);
             AddReply(RespWriter.ErrorOf(Failure.NoMemory.Text));
             return;
         }
 
         _pipeline.Add(
-            new Step(new BlockingRoute(_backend, _client, _runs, spec, Server), info, command, bytes, _isSilent)
+            new Step(new BlockingRoute(Backend, Connection, _runs, spec, Server), info, command, bytes, _isSilent)
         );
         _waitsForPipeline = true;
     }
@@ -783,7 +755,7 @@ internal sealed class Session
         // An EXEC that has added its transaction to the pipeline has no reply yet.
         if (_knownReply.Length > 0)
         {
-            _client.OnCommand(info, keys: [], failure);
+            Connection.OnCommand(info, keys: [], failure);
             AddReply(_knownReply.Take());
         }
     }
@@ -811,7 +783,7 @@ internal sealed class Session
 
         int bytes = _knownReply.Length + Entry.OverheadBytes;
         multi.Add(info, InternalCommands.Literal(_knownReply.Take()), bytes);
-        _client.OnCommand(info, keys: [], failure);
+        Connection.OnCommand(info, keys: [], failure);
         AddReply(QueuedReply);
     }
 

@@ -29,11 +29,16 @@ internal static class SessionCommands
         Alone("keys", 2, static (session, arguments) => session.NewScan().KeysAsync(arguments[1])),
         Alone("randomkey", 1, static (session, _) => session.NewScan().RandomKeyAsync(session.Backend)),
         Alone("dbsize", 1, static (session, _) => session.NewScan().CountAsync()),
-        Alone("flushdb", -1, static (session, arguments) => session.NewFlush().FlushDatabaseAsync(arguments), Flushes),
+        Alone(
+            "flushdb",
+            -1,
+            static (session, arguments) => session.FlushAsync(arguments, session.Server.Database),
+            Flushes
+        ),
         Alone(
             "flushall",
             -1,
-            static (session, arguments) => session.NewFlush().FlushAllAsync(arguments),
+            static (session, arguments) => session.FlushAsync(arguments, database: null),
             Flushes | AllDatabases
         ),
         new("watch", -2, CommandKind.ReadAtPrimary, static call => call.Reply.Ok(), Watches, KeySpec.All),
@@ -64,18 +69,18 @@ internal static class SessionCommands
         // Inside MULTI, INFO and CONFIG cannot wait for the primary, so they lack its figures.
         new("info", -1, CommandKind.Session)
         {
-            Execute = static (session, arguments) => session.Server.NewInfo().Info(arguments),
-            ExecuteAsync = static (session, arguments) => NewInfo(session).InfoAsync(arguments, session.IsSentinel),
+            Execute = static (session, arguments) => session.NewInfo().Info(arguments),
+            ExecuteAsync = static (session, arguments) => session.NewInfo().InfoAsync(arguments, session.IsSentinel),
             IsSetupWith = static _ => true,
         },
         new("config", -2, CommandKind.Session)
         {
-            Execute = static (session, arguments) => session.Server.NewInfo().Config(arguments),
-            ExecuteAsync = static (session, arguments) => NewInfo(session).ConfigAsync(arguments),
+            Execute = static (session, arguments) => session.NewInfo().Config(arguments),
+            ExecuteAsync = static (session, arguments) => session.NewInfo().ConfigAsync(arguments),
             IsSetupWith = static _ => true,
         },
-        Alone("wait", 3, static (session, arguments) => NewInfo(session).WaitAsync(arguments, countsPrimary: false)),
-        Alone("waitaof", 4, static (session, arguments) => NewInfo(session).WaitAsync(arguments, countsPrimary: true)),
+        Alone("wait", 3, static (session, arguments) => session.NewInfo().WaitAsync(arguments, countsPrimary: false)),
+        Alone("waitaof", 4, static (session, arguments) => session.NewInfo().WaitAsync(arguments, countsPrimary: true)),
         Local("slowlog", -2, static (session, arguments) => session.Server.SlowLog(arguments)),
         Local("command", -1, static (session, arguments) => session.Server.DescribeCommands(arguments)),
         new("client", -2, CommandKind.Session)
@@ -91,8 +96,6 @@ internal static class SessionCommands
         Refused("save", 1, "ERR the masters persist each write; for a backup, run 'diststore backup'"),
         Refused("shutdown", -1, "ERR clients cannot stop this process; send it SIGTERM"),
     ];
-
-    private static ServerInfo NewInfo(Session session) => session.Server.NewInfo(session.Replies);
 
     private static Task<Failure?> ExecuteClientAsync(Session session, byte[][] arguments)
     {

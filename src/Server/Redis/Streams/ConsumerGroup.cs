@@ -81,8 +81,17 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRow row)
     }
 
     /// <summary>Ends the pending of an entry. Returns whether it was pending.</summary>
-    public bool Acknowledge(ReadOnlyMemory<byte> id) =>
-        Pending.Find(id) is { } pending && Pending.Remove(id) && PendingOf(pending.Parts[0]).Remove(id);
+    public bool Acknowledge(ReadOnlyMemory<byte> id)
+    {
+        if (Pending.Find(id) is not { } pending)
+        {
+            return false;
+        }
+
+        Pending.Remove(id);
+        PendingOf(pending.Parts[0]).Remove(id);
+        return true;
+    }
 
     /// <summary>Removes a consumer with its pending entries, and returns their number.</summary>
     public long RemoveConsumer(byte[] consumer)

@@ -97,11 +97,7 @@ internal sealed class EntryStream
         return existed;
     }
 
-    public long CountBefore(UInt128 id)
-    {
-        _collection.Items.TryFind(id.ToBytes(), out long rank);
-        return rank;
-    }
+    public long CountBefore(UInt128 id) => _collection.Items.RankOf(id.ToBytes());
 
     /// <summary>Returns how many of the first <paramref name="count"/> entries form whole blocks.</summary>
     public long RoundToBlocks(long count)
@@ -143,14 +139,8 @@ internal sealed class EntryStream
         return id == FirstId ? RemovedCount + 1 : RemovedCount;
     }
 
-    /// <summary>Stores the changes, if there are any. A needless write would wake readers and disturb WATCH.</summary>
-    public void Save()
-    {
-        if (Exists && (_collection.Items.Top.StoredAs is null || _collection.Index.Top.StoredAs is null))
-        {
-            _collection.Save();
-        }
-    }
+    /// <inheritdoc cref="Collection.Save"/>
+    public void Save() => _collection.Save();
 
     private UInt128 IdAt(long rank) => Length > 0 ? StreamIds.Read(_collection.Items[rank].Key) : 0;
 }

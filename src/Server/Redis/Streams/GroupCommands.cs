@@ -20,8 +20,7 @@ internal static class GroupCommands
     public static void Acknowledge(Call call)
     {
         ConsumerGroup? group = call.OpenStream().FindGroup(call[2]);
-        IEnumerable<int> positions = Enumerable.Range(3, call.Count - 3);
-        call.Reply.Integer(positions.Count(i => group?.Acknowledge(call.IdAt(i).ToBytes()) == true));
+        call.ApplyToEach(first: 3, id => group?.Acknowledge(StreamArguments.ReadId(id).ToBytes()) == true);
         group?.Save();
     }
 

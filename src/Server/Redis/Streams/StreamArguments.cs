@@ -1,5 +1,4 @@
 using System.Globalization;
-using Diststore.Server.Formats;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
 
@@ -34,8 +33,7 @@ internal static class StreamArguments
         public UInt128 EndAt(int index) => call.BoundAt(index, isEnd: true);
 
         /// <summary>Opens the stream of a key, by default of the first one.</summary>
-        public EntryStream OpenStream(int keyIndex = 0) =>
-            new(call.Open(call.Command.Keys[keyIndex], ValueKind.Stream));
+        public EntryStream OpenStream(int keyIndex = 0) => new(call.Open(keyIndex));
 
         /// <summary>Opens the group of a command that begins with <c>key group</c>.</summary>
         public ConsumerGroup OpenGroup() =>

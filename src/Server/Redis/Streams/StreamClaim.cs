@@ -1,7 +1,6 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Formats;
 using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Protocol;
 
 namespace Diststore.Server.Redis.Streams;
 
@@ -101,7 +100,7 @@ internal sealed class StreamClaim(Call call)
                 continue;
             }
 
-            Call.Require(call.OptionAt(i) == "COUNT", Errors.Syntax);
+            Call.RequireSyntax(call.OptionAt(i) == "COUNT");
             i++;
             count = call.IntegerAt(i, NoCount, min: 1);
             Call.Require(count <= long.MaxValue / StreamIds.Bytes, NoCount);

@@ -13,22 +13,22 @@ internal static class StreamCommands
     // refused either, because workers send it when they start.
     public static readonly CommandInfo[] Rows =
     [
-        new("xadd", -5, Write, Add, Pages | Grows),
-        new("xlen", 2, Read, static call => CollectionCommands.Count(call, ValueKind.Stream), Pages),
-        new("xrange", -4, Read, static call => GetRange(call, startAt: 2, endAt: 3), Pages),
-        new("xrevrange", -4, Read, static call => GetRange(call, startAt: 3, endAt: 2), Pages),
-        new("xdel", -3, Write, Delete, Pages | Removes),
-        new("xtrim", -4, Write, Trim, Pages | Removes),
-        new("xsetid", -3, Write, SetLastId, Pages | Grows),
-        new("xread", -4, Read, StreamReads.Read, Pages, StreamReads.Keys) { BlocksWith = StreamReads.BlockOf },
-        new("xreadgroup", -7, Write, StreamReads.ReadGroup, Pages | Removes, StreamReads.Keys)
+        new("xadd", -5, Write, Add, Grows),
+        new("xlen", 2, Read, CollectionCommands.Count),
+        new("xrange", -4, Read, static call => GetRange(call, startAt: 2, endAt: 3)),
+        new("xrevrange", -4, Read, static call => GetRange(call, startAt: 3, endAt: 2)),
+        new("xdel", -3, Write, Delete, Removes),
+        new("xtrim", -4, Write, Trim, Removes),
+        new("xsetid", -3, Write, SetLastId, Grows),
+        new("xread", -4, Read, StreamReads.Read, KeySpec: StreamReads.Keys) { BlocksWith = StreamReads.BlockOf },
+        new("xreadgroup", -7, Write, StreamReads.ReadGroup, Removes, StreamReads.Keys)
         {
             BlocksWith = StreamReads.BlockOf,
         },
-        new("xack", -4, Write, GroupCommands.Acknowledge, Pages | Removes),
-        new("xpending", -3, ReadAtPrimary, StreamInfo.Pending, Pages),
-        new("xclaim", -6, Write, StreamClaim.ClaimIds, Pages | Removes),
-        new("xautoclaim", -6, Write, StreamClaim.ClaimRange, Pages | Removes),
+        new("xack", -4, Write, GroupCommands.Acknowledge, Removes),
+        new("xpending", -3, ReadAtPrimary, StreamInfo.Pending),
+        new("xclaim", -6, Write, StreamClaim.ClaimIds, Removes),
+        new("xautoclaim", -6, Write, StreamClaim.ClaimRange, Removes),
         WithSubcommands("xgroup", Write, GroupCommands.Subcommands),
         WithSubcommands("xinfo", ReadAtPrimary, StreamInfo.Subcommands),
     ];
@@ -39,7 +39,7 @@ internal static class StreamCommands
         string help = $"The subcommands are: {string.Join(", ", subcommands.Select(static row => row.Name))}";
         CommandInfo[] all = [.. subcommands, new("help", 2, kind, call => WriteHelp(call.Reply, help))];
         KeySpec keys = KeySpec.FoundBy(static arguments => new KeySpec(First: 2, arguments.Length > 2 ? 1 : 0));
-        return new CommandInfo(name, -2, kind, Evaluate, Pages, keys);
+        return new CommandInfo(name, -2, kind, Evaluate, KeySpec: keys);
 
         void Evaluate(Call call)
         {
@@ -62,7 +62,7 @@ internal static class StreamCommands
         var trim = new StreamTrim(call);
         int fieldsAt = trim.End + 1;
         (UInt128 minId, UInt128 maxId) = ReadNewIds(call, trim.End);
-        Call.Require(call.Count > fieldsAt && (call.Count - fieldsAt) % 2 == 0, Errors.Arity(call.Info.Name));
+        call.RequireArity(call.Count > fieldsAt && (call.Count - fieldsAt) % 2 == 0);
         Call.Require(maxId > 0, "ERR The ID specified in XADD must be greater than 0-0");
         EntryStream stream = call.OpenStream();
         if (!stream.Exists && trim.MustExist)
@@ -112,7 +112,7 @@ internal static class StreamCommands
         int count = int.MaxValue;
         for (int i = 4; i < call.Count; i += 2)
         {
-            Call.Require(call.OptionAt(i) == "COUNT", Errors.Syntax);
+            Call.RequireSyntax(call.OptionAt(i) == "COUNT");
             count = int.CreateSaturating(call.IntegerAt(i + 1));
         }
 
@@ -129,16 +129,14 @@ internal static class StreamCommands
     private static void Delete(Call call)
     {
         EntryStream stream = call.OpenStream();
-        call.Reply.Integer(
-            Enumerable.Range(2, call.Count - 2).Count(i => stream.Exists && stream.Delete(call.IdAt(i)))
-        );
+        call.ApplyToEach(first: 2, id => stream.Exists && stream.Delete(StreamArguments.ReadId(id)));
         stream.Save();
     }
 
     private static void Trim(Call call)
     {
         var trim = new StreamTrim(call);
-        Call.Require(trim.End == call.Count && trim.HasStrategy && !trim.MustExist, Errors.Syntax);
+        Call.RequireSyntax(trim.End == call.Count && trim.HasStrategy && !trim.MustExist);
         EntryStream stream = call.OpenStream();
         call.Reply.Integer(trim.Apply(stream));
         stream.Save();
@@ -159,7 +157,7 @@ internal static class StreamCommands
             }
             else
             {
-                Call.Require(call.OptionAt(i) == "MAXDELETEDID", Errors.Syntax);
+                Call.RequireSyntax(call.OptionAt(i) == "MAXDELETEDID");
                 maxDeletedId = call.IdAt(i + 1);
                 Call.Require(id >= maxDeletedId, $"{Smaller} the provided max_deleted_entry_id");
             }

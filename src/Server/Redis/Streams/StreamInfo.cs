@@ -32,7 +32,7 @@ internal static class StreamInfo
         int count = int.CreateSaturating(call.IntegerAt(startAt + 2));
         UInt128 start = call.StartAt(startAt);
         UInt128 end = call.EndAt(startAt + 1);
-        Call.Require(call.Count <= startAt + 4, Errors.Syntax);
+        Call.RequireSyntax(call.Count <= startAt + 4);
         ConsumerGroup group = call.OpenGroup();
         StreamTable table = call.Count > startAt + 3 ? group.PendingOf(call[startAt + 3]) : group.Pending;
         reply.Rows(table.Between(start, end).Where(row => Since(call, row.Time) >= minIdle).Take(count), Write);
@@ -88,7 +88,7 @@ internal static class StreamInfo
         EntryStream stream = Open(call);
         bool isFull = call.Count > 3;
         bool hasCount = call.Count == 6 && call.OptionAt(4) == "COUNT";
-        Call.Require(!isFull || (call.OptionAt(3) == "FULL" && (hasCount || call.Count == 4)), Errors.Syntax);
+        Call.RequireSyntax(!isFull || (call.OptionAt(3) == "FULL" && (hasCount || call.Count == 4)));
         long asked = hasCount ? call.IntegerAt(5) : DefaultCount;
         int count = asked < 0 ? DefaultCount : CollectionCommands.LimitOf(asked);
 

@@ -47,7 +47,7 @@ internal sealed class StreamReads
             _count = CollectionCommands.LimitOf(Math.Max(0, call.IntegerAt(countAt)));
         }
 
-        Call.Require(_options.TryGetValue("STREAMS", out _keysAt) && _keysAt < call.Count, Errors.Syntax);
+        Call.RequireSyntax(_options.TryGetValue("STREAMS", out _keysAt) && _keysAt < call.Count);
         Call.Require(
             (call.Count - _keysAt) % 2 == 0,
             $"ERR Unbalanced '{call.Info.Name}' list of streams: "
@@ -155,7 +155,7 @@ internal sealed class StreamReads
 
     private bool WriteEntries(int keyIndex, int idAt)
     {
-        if (_call.WaitsDespiteType(_call.Command.Keys[keyIndex], ValueKind.Stream))
+        if (_call.WaitsDespiteType(keyIndex))
         {
             return false;
         }

@@ -15,9 +15,10 @@ internal sealed class StreamTable(PageTree tree, byte[] prefix)
 
     public IEnumerable<StreamRow> All => Read(FirstRank, EndRank);
 
-    private long FirstRank => RankOf(prefix);
+    private long FirstRank => tree.RankOf(prefix);
 
-    private long EndRank => prefix is [.. byte[] start, byte last] ? RankOf([.. start, (byte)(last + 1)]) : tree.Count;
+    private long EndRank =>
+        prefix is [.. byte[] start, byte last] ? tree.RankOf([.. start, (byte)(last + 1)]) : tree.Count;
 
     /// <summary>Returns the part of this table that belongs to a group or a consumer.</summary>
     public StreamTable Of(ReadOnlyMemory<byte> name)
@@ -29,7 +30,7 @@ internal sealed class StreamTable(PageTree tree, byte[] prefix)
 
     /// <summary>Returns the rows between two ids, which are both included.</summary>
     public IEnumerable<StreamRow> Between(UInt128 first, UInt128 last, bool isBackward = false) =>
-        Read(RankOf(KeyOf(first.ToBytes())), RankAfter(last), isBackward);
+        Read(tree.RankOf(KeyOf(first.ToBytes())), RankAfter(last), isBackward);
 
     public IEnumerable<StreamRow> After(UInt128 id) => Read(RankAfter(id), EndRank);
 
@@ -42,7 +43,7 @@ internal sealed class StreamTable(PageTree tree, byte[] prefix)
     public void Set(StreamRow row)
     {
         var item = new Item(KeyOf(row.Name), row.ToValue());
-        if (!tree.TryFind(item.Key.Span, out long rank))
+        if (!tree.TryFind(item.Key, out long rank))
         {
             tree.Insert(rank, item);
         }
@@ -69,12 +70,6 @@ internal sealed class StreamTable(PageTree tree, byte[] prefix)
 
     private byte[] KeyOf(ReadOnlyMemory<byte> name) => [.. prefix, .. name.Span];
 
-    private long RankOf(byte[] key)
-    {
-        tree.TryFind(key, out long rank);
-        return rank;
-    }
-
     // No key lies between a key and that key with a zero behind it.
-    private long RankAfter(UInt128 id) => RankOf([.. KeyOf(id.ToBytes()), 0]);
+    private long RankAfter(UInt128 id) => tree.RankOf([.. KeyOf(id.ToBytes()), 0]);
 }
