@@ -103,9 +103,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     {
         PeerLink? link = _link;
         var request = new ConfirmRequest(view, peer);
-        MasterReply? reply = await context.CallAsync(
-            peer.Name,
-            transport => transport.Peer(peer.Name).ConfirmEpochAsync(request)
+        MasterReply? reply = await context.CallAsync(peer.Name, transport =>
+            transport.Peer(peer.Name).ConfirmEpochAsync(request)
         );
         if (reply is { Granted: true })
         {
@@ -332,9 +331,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     private async Task AlignAsync(PeerLink link, MasterView view)
     {
         var request = new AlignRequest(view, link.Peer, primary.Log.Epochs, primary.Log.Last);
-        ReplicateReply? reply = await context.CallAsync(
-            link.Peer.Name,
-            transport => transport.Peer(link.Peer.Name).AlignAsync(request)
+        ReplicateReply? reply = await context.CallAsync(link.Peer.Name, transport =>
+            transport.Peer(link.Peer.Name).AlignAsync(request)
         );
         if (!IsCurrent(link))
         {

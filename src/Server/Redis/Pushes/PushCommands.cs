@@ -156,11 +156,8 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         }
 
         string[] names = [.. channels.Select(Encoding.Latin1.GetString)];
-        Failure? failure = await backend.Messages.SubscribeAsync(
-            mailbox,
-            names,
-            kind,
-            confirm: (name, count) => WriteConfirmation(command, name, count)
+        Failure? failure = await backend.Messages.SubscribeAsync(mailbox, names, kind, confirm: (name, count) =>
+            WriteConfirmation(command, name, count)
         );
         OnSubscriptionsChanged();
         return failure;

@@ -49,10 +49,8 @@ internal sealed class Session
         Backend = backend;
         Connection = client;
         _readsCopies = readsCopies;
-        _runs = new ClientRuns(
-            backend.Runs,
-            client,
-            onTimed: (command, time) => backend.SlowLog.OnEvaluated(this, command, time)
+        _runs = new ClientRuns(backend.Runs, client, onTimed: (command, time) =>
+            backend.SlowLog.OnEvaluated(this, command, time)
         );
         _pipeline = new Pipeline(backend, client, _runs, Replies)
         {
