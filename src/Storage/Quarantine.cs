@@ -182,7 +182,7 @@ public sealed partial class Quarantine(RocksStoreOptions options, IStore? openSt
         }
     }
 
-    private void DeleteNow(QuarantinedStore store)
+    internal void DeleteNow(QuarantinedStore store)
     {
         _readers.Close();
         _folders.Delete(store.Name);

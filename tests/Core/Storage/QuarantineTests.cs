@@ -68,7 +68,7 @@ public sealed class QuarantineTests : IDisposable
 
         File.WriteAllText(Path.Combine(Kept.PathOf(Kept.All[0]), "kept.json"), "?");
         Assert.Contains("cannot be read", Kept.All[0].Text, StringComparison.Ordinal);
-        Kept.Delete(Kept.All[0]);
+        Kept.DeleteNow(Kept.All[0]);
         await using RocksStore empty = _folder.Open();
         Assert.Equal(4, Kept.All.Count);
         Assert.Equal(0, empty.State.Entries);
