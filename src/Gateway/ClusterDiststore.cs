@@ -267,15 +267,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             grain => grain.ListAsync(query),
             isFinal: static page => page.IsAvailable || page.IsBusy
         );
-        return result
-            ?? new ListResult(
-                IsAvailable: false,
-                Keys: [],
-                Next: null,
-                Position: default,
-                Node: "",
-                NoNodeAnswersReason
-            );
+        return result ?? ListResult.Unavailable(node: "", NoNodeAnswersReason);
     }
 
     /// <inheritdoc/>

@@ -45,7 +45,7 @@ internal sealed partial class CallerFilter(
         ?.CreateFor(settings.Name, MeterName)
         .CreateCounter<long>("diststore.calls.refused", description: "Calls that their caller may not make.");
 
-    private readonly HashSet<string> _loggedMethods = new(StringComparer.Ordinal); // guarded by itself
+    private readonly HashSet<string> _loggedMethods = []; // guarded by itself
 
     /// <summary>Passes a call on, or refuses it.</summary>
     public Task Invoke(IIncomingGrainCallContext context)

@@ -39,7 +39,7 @@ public sealed class ClusterMembers(IClusterMembershipService membership, ILocalS
         ClusterMembershipSnapshot snapshot = membership.CurrentSnapshot;
         IEnumerable<Member> members = snapshot
             .Members.Values.Where(MemberSet.IsActiveOrLeaving)
-            .GroupBy(static silo => silo.Name, StringComparer.Ordinal)
+            .GroupBy(static silo => silo.Name)
             .Select(ChooseMember);
         return new MemberList(snapshot.Version.Value, [.. members]);
     }

@@ -17,7 +17,7 @@ public interface IDatagrams
 /// <summary>Implements <see cref="ITransport"/> with grain calls and the datagrams of the silo.</summary>
 public sealed class GrainTransport(IGrainFactory grains, ClusterMembers members, IDatagrams datagrams) : ITransport
 {
-    private readonly ConcurrentDictionary<string, IPeer> _peers = new(StringComparer.Ordinal); // one for each node seen
+    private readonly ConcurrentDictionary<string, IPeer> _peers = new(); // one for each node seen
 
     /// <inheritdoc/>
     public IReadOnlyList<string> Members => members.Current.Names;

@@ -13,7 +13,7 @@ internal static class HotKeyRanking
     {
         IEnumerable<KeyStats> keys = processes
             .SelectMany(static process => process.Keys)
-            .GroupBy(static key => key.Key, static key => key.Reads, StringComparer.Ordinal)
+            .GroupBy(static key => key.Key, static key => key.Reads)
             .Select(static reads => new KeyStats(reads.Key, reads.Sum()));
         return ProcessStats.MostRead(keys);
     }

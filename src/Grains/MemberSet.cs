@@ -19,7 +19,7 @@ public sealed class MemberSet
     {
         Snapshot = snapshot;
         Self = self;
-        var silos = new Dictionary<string, SiloAddress>(StringComparer.Ordinal);
+        var silos = new Dictionary<string, SiloAddress>();
         foreach (ClusterMember member in snapshot.Members.Values)
         {
             if (member.Status != SiloStatus.Active)
@@ -42,11 +42,10 @@ public sealed class MemberSet
 
         DuplicateSilos = [.. snapshot.Members.Values.Where(IsDuplicate).Select(static member => member.SiloAddress)];
         Names = [.. silos.Keys.Order(StringComparer.Ordinal)];
-        _silosByName = silos.ToFrozenDictionary(StringComparer.Ordinal);
+        _silosByName = silos.ToFrozenDictionary();
         _endpointsByName = silos.ToFrozenDictionary(
             static pair => pair.Key,
-            static pair => pair.Value.Endpoint.Serialize(),
-            StringComparer.Ordinal
+            static pair => pair.Value.Endpoint.Serialize()
         );
         _namesByEndpoint = _endpointsByName
             .DistinctBy(static pair => pair.Value)

@@ -75,7 +75,7 @@ internal static class EngineRepair
         long nextFileNumber = Directory.EnumerateFiles(path).Select(static file => NumberOf(file)).Max() + 1;
         foreach (string tableFile in Directory.EnumerateFiles(temporaryFolder, "*.sst"))
         {
-            string name = string.Create(CultureInfo.InvariantCulture, $"{nextFileNumber:000000}.sst");
+            string name = $"{nextFileNumber:000000}.sst";
             File.Move(tableFile, Path.Combine(path, name));
             nextFileNumber++;
         }

@@ -18,7 +18,7 @@ internal sealed class QuarantineReaders : IDisposable
     private readonly Lock _lock = new(); // also held while a store is opened, because opening can change files
 
     // The open stores by folder. A store that cannot be opened is null. Guarded by _lock.
-    private readonly Dictionary<string, DamagedStore?> _openStores = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, DamagedStore?> _openStores = [];
     private readonly ITimer _idleTimer;
 
     public QuarantineReaders(TimeProvider time) =>

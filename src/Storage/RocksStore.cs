@@ -87,8 +87,6 @@ public sealed partial class RocksStore : IStore
     /// <inheritdoc/>
     public IQuarantine Quarantine => _quarantine;
 
-    internal StorageInstruments Instruments => _instruments;
-
     /// <inheritdoc/>
     public DiskStats ReadDiskStats() => _instruments.ReadDiskStats();
 

@@ -25,8 +25,6 @@ internal sealed class StorageInstruments : IDisposable
     private readonly LatencyHistogram _fsyncLatencies = new(); // guarded by _lock
     private readonly DecayingWindow _window = new(TimeSpan.FromSeconds(10)); // guarded by _lock
     private long _windowAdvancedAt; // guarded by _lock
-    private long _fsyncCount;
-    private long _batchCount;
 
     /// <param name="node">The node's name.</param>
     /// <param name="path">The data directory.</param>
@@ -59,12 +57,6 @@ internal sealed class StorageInstruments : IDisposable
             "Keys and rows written, before the engine's own work."
         );
     }
-
-    /// <summary>Number of fsyncs of RocksDB's write-ahead log.</summary>
-    public long Fsyncs => Volatile.Read(ref _fsyncCount);
-
-    /// <summary>Number of atomic writes to RocksDB.</summary>
-    public long Batches => Volatile.Read(ref _batchCount);
 
     /// <summary>
     /// The free space of the disk in bytes as last read, or <see langword="null"/>. Starts a new reading in the
@@ -104,14 +96,12 @@ internal sealed class StorageInstruments : IDisposable
 
     public void OnBatchWritten(long bytes)
     {
-        Interlocked.Increment(ref _batchCount);
         _batches.Add(1, _nodeTag);
         _writtenBytes.Add(bytes, _nodeTag);
     }
 
     public void OnWalFsynced(TimeSpan duration)
     {
-        Interlocked.Increment(ref _fsyncCount);
         _fsyncs.Add(1, _nodeTag);
         _fsyncDuration.Record(duration.TotalSeconds, _nodeTag);
         lock (_lock)

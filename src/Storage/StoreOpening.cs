@@ -231,7 +231,7 @@ internal static class StoreOpening
     private static bool IsDamage(string message) =>
         message.StartsWith("Corruption", StringComparison.Ordinal)
         || message.StartsWith("Invalid argument", StringComparison.Ordinal)
-        || message.Contains("No such file", StringComparison.Ordinal);
+        || message.Contains("No such file");
 
     private static StoreOpenException Damaged(string path, string reason, Exception? inner = null) =>
         new(StoreOpenProblem.Corrupt, $"the store in the data directory {path} is damaged: {reason}", inner);

@@ -59,23 +59,15 @@ internal sealed class StoreScanner(
     public KeyPage Scan(KeyScan scan)
     {
         ImmutableArray<Entry>.Builder entries = ImmutableArray.CreateBuilder<Entry>();
-        byte[] prefix = RowFormat.EncodeKey(scan.Prefix);
         long pageBytes = 0;
         bool hasMore = false;
         using Snapshot snapshot = engine.Snapshot();
         StoreState state = engine.StateOf(snapshot); // consistent with the page
         EngineReadOptions options = ScanOptions(snapshot);
         using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot);
-        for (SeekPast(rows, scan.After, prefix); rows.IsValid; rows.Next())
+        for (SeekPast(rows, scan.After); rows.IsValid; rows.Next())
         {
-            ReadOnlySpan<byte> key = rows.Key;
-            ReadOnlySpan<byte> row = rows.Row;
-            if (!key.StartsWith(prefix))
-            {
-                break;
-            }
-
-            if (!scan.Tombstones && RowFormat.IsTombstone(row))
+            if (!scan.Tombstones && RowFormat.IsTombstone(rows.Row))
             {
                 continue;
             }
@@ -87,7 +79,7 @@ internal sealed class StoreScanner(
                 break;
             }
 
-            Entry entry = entryRows.Read(RowFormat.DecodeText(key), key, row, options);
+            Entry entry = entryRows.Read(RowFormat.DecodeText(rows.Key), rows.Key, rows.Row, options);
             entries.Add(entry);
             pageBytes += entry.SizeBytes;
         }

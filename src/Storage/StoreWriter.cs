@@ -459,11 +459,10 @@ internal sealed class StoreWriter(
 
         public KeyPage Page => page;
 
-        public HashSet<string> PageKeys =>
-            _pageKeys ??= page.Entries.Select(static entry => entry.Key).ToHashSet(StringComparer.Ordinal);
+        public HashSet<string> PageKeys => _pageKeys ??= page.Entries.Select(static entry => entry.Key).ToHashSet();
 
         /// <summary>The headers of the store's present entries whose keys the page also has.</summary>
-        public Dictionary<string, RowHeader> Existing { get; } = new(StringComparer.Ordinal);
+        public Dictionary<string, RowHeader> Existing { get; } = [];
 
         /// <summary>The key to continue with.</summary>
         public byte[]? ResumeKey { get; set; }

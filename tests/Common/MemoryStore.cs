@@ -535,13 +535,8 @@ public sealed class MemoryStore : IStore
         bool more = false;
         lock (_gate)
         {
-            foreach (string key in KeysToScan(scan.Prefix, scan.After))
+            foreach (string key in KeysToScan(prefix: "", scan.After))
             {
-                if (!key.StartsWith(scan.Prefix, StringComparison.Ordinal))
-                {
-                    break;
-                }
-
                 Entry entry = _entries[key];
                 if (entry.IsTombstone && !scan.Tombstones)
                 {

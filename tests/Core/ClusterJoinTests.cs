@@ -34,7 +34,7 @@ public sealed class ClusterJoinTests
         if (joins)
         {
             Assert.Equal(StoreState.Empty, store.State);
-            Assert.Empty((await store.ScanAsync(new KeyScan("", null, 10, 1000, Tombstones: true))).Entries);
+            Assert.Empty((await store.ScanAsync(new KeyScan(null, 10, 1000, Tombstones: true))).Entries);
             node.Start();
             await Eventually.TrueAsync(() => store.State.ClusterIdentity == Joined);
         }

@@ -22,7 +22,7 @@ public sealed class ConcurrencyLimiterTests
 
         limiter.Release();
         Assert.True(await fourth);
-        Assert.Equal((2L, 0), (limiter.InUse, limiter.Waiting));
+        Assert.False(Take(limiter).IsCompleted); // two callers run, and the queue has room again
     }
 
     [Fact]
@@ -38,7 +38,8 @@ public sealed class ConcurrencyLimiterTests
         limiter.Release(6);
         Assert.True(await heavy);
         Assert.True(await light);
-        Assert.Equal(6, limiter.InUse);
+        Assert.True(await Take(limiter, 4));
+        Assert.False(Take(limiter, 1).IsCompleted);
     }
 
     [Fact]
@@ -65,7 +66,7 @@ public sealed class ConcurrencyLimiterTests
         Task<bool> heavy = Take(limiter, 5);
         Assert.False(await heavy);
         Assert.True(await Take(limiter, 4));
-        Assert.Equal((10L, 0), (limiter.InUse, limiter.Waiting));
+        Assert.False(await Take(limiter, 1));
     }
 
     [Fact]
@@ -109,7 +110,9 @@ public sealed class ConcurrencyLimiterTests
             .WaitAsync(TimeSpan.FromSeconds(120));
         Assert.Equal(Most, most);
         Assert.True(refused > 0);
-        Assert.Equal(0L, limiter.InUse);
+        Assert.True(await Take(limiter, 1));
+        Assert.True(await Take(limiter, Most - 1));
+        Assert.False(await Take(limiter, 1));
     }
 
     private static void InterlockedMax(ref int most, int value)

@@ -171,7 +171,7 @@ internal sealed record SimBackup(StoreState Restored, IReadOnlyList<Entry> Entri
 
     /// <summary>Returns all applied entries of a store, including tombstones.</summary>
     public static IReadOnlyList<Entry> EntriesOf(MemoryStore content) =>
-        content.ScanAsync(new KeyScan("", null, int.MaxValue, int.MaxValue, Tombstones: true)).AsTask().Result.Entries;
+        content.ScanAsync(new KeyScan(null, int.MaxValue, int.MaxValue, Tombstones: true)).AsTask().Result.Entries;
 }
 
 /// <summary>

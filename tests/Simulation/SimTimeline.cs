@@ -81,7 +81,7 @@ internal sealed class SimTimeline(Pump pump, bool canLoseStores)
     private static Dictionary<string, Entry> SnapshotOf(MemoryStore content)
     {
         KeyPage page = content
-            .ScanAsync(new KeyScan("", null, int.MaxValue, int.MaxValue, Tombstones: true))
+            .ScanAsync(new KeyScan(null, int.MaxValue, int.MaxValue, Tombstones: true))
             .AsTask()
             .Result;
         Dictionary<string, Entry> snapshot = page.Entries.ToDictionary(

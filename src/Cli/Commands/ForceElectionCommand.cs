@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Globalization;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Operating;
 using Diststore.Client;
@@ -88,10 +87,7 @@ internal sealed class ForceElectionCommand : ClusterCommand
         string text = $"The cluster loses all writes that {node} does not have";
         if (chosen?.Node is { IsReachable: true, Last: { } last })
         {
-            text = string.Create(
-                CultureInfo.InvariantCulture,
-                $"{node} holds the log up to {last} (keys: {chosen.Node.Keys:N0}). The cluster loses all later writes"
-            );
+            text = $"{node} holds the log up to {last} (keys: {chosen.Node.Keys:N0}). The cluster loses all later writes";
         }
 
         string[] missing =

@@ -60,10 +60,7 @@ internal sealed class KeysCommand : ClusterCommand
         if (parsed.GetValue(_count))
         {
             KeyCount count = await client.CountAsync(prefix, options: null, cancellationToken);
-            string table = string.Create(
-                CultureInfo.InvariantCulture,
-                $"{count.Keys:N0} keys, {count.Bytes:N0} bytes of values"
-            );
+            string table = $"{count.Keys:N0} keys, {count.Bytes:N0} bytes of values";
             return await PrintAsync(parsed, count, $"{count.Keys}", table);
         }
 

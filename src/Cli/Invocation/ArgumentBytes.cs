@@ -14,7 +14,7 @@ internal static class ArgumentBytes
     /// <summary>Returns the error in the arguments, or null. Works only on Linux.</summary>
     public static string? FindError(string[] args)
     {
-        bool hasReplacement = args.Any(static arg => arg.Contains(ReplacementCharacter, StringComparison.Ordinal));
+        bool hasReplacement = args.Any(static arg => arg.Contains(ReplacementCharacter));
         if (!hasReplacement || !File.Exists(RawArgumentsFile))
         {
             return null;

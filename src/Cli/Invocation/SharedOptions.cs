@@ -148,7 +148,7 @@ internal sealed class SharedOptions(Terminal terminal)
         urls.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
 
     private static string WithScheme(string url) =>
-        url.Contains("://", StringComparison.Ordinal) ? url : $"http://{url}";
+        url.Contains("://") ? url : $"http://{url}";
 
     private static string? ReadBearerToken(string? file)
     {

@@ -145,7 +145,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     }
 
     private static bool AreWritesRefusedBecauseOf(ClusterState state, string reason) =>
-        state.WritesRefusedBecause?.Contains(reason, StringComparison.Ordinal) == true;
+        state.WritesRefusedBecause?.Contains(reason) == true;
 
     private static bool IsMissingMaster(ClusterState state, string name) =>
         state.Masters?.Missing.Any(node => node.Name == name) == true;

@@ -39,7 +39,7 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
 
     // The keys of pending entries. If a line repeats such a key, AddAsync first waits until the pending entries are
     // stored, so that the later line wins.
-    private readonly HashSet<string> _pendingKeys = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _pendingKeys = [];
     private Batch _nextBatch = new();
     private long _pendingBytes;
 

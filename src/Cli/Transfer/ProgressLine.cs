@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Globalization;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Operating;
 
@@ -20,7 +19,7 @@ internal sealed class ProgressLine(Terminal terminal) : IDisposable
     {
         if (IsDue)
         {
-            Show(string.Create(CultureInfo.InvariantCulture, $"{keys:N0} keys"));
+            Show($"{keys:N0} keys");
         }
     }
 

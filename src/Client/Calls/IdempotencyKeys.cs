@@ -42,9 +42,7 @@ internal static class IdempotencyKeys
     /// <summary>Puts an idempotency key in quotes for its header, as a string of RFC 9651, section 4.1.6.</summary>
     public static string Quote(string idempotencyKey)
     {
-        string escaped = idempotencyKey
-            .Replace("\\", "\\\\", StringComparison.Ordinal)
-            .Replace("\"", "\\\"", StringComparison.Ordinal);
+        string escaped = idempotencyKey.Replace("\\", "\\\\").Replace("\"", "\\\"");
         return $"\"{escaped}\"";
     }
 }

@@ -44,7 +44,7 @@ internal static class Keys
         Check(key);
         // Proxies would resolve the segments "." and "..", as in a file path. So the dots of these two keys are
         // percent-encoded.
-        return key is "." or ".." ? key.Replace(".", "%2E", StringComparison.Ordinal) : Escape(key);
+        return key is "." or ".." ? key.Replace(".", "%2E") : Escape(key);
     }
 
     /// <summary>Percent-encodes all but unreserved characters (RFC 3986, section 2.3).</summary>
@@ -68,7 +68,7 @@ internal static class Keys
 
     private static void CheckNoNul(string text, string parameterName)
     {
-        if (text.Contains('\0', StringComparison.Ordinal))
+        if (text.Contains('\0'))
         {
             throw new ArgumentException("The text must not contain NUL.", parameterName);
         }

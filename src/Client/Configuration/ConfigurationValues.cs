@@ -18,7 +18,7 @@ internal static class ConfigurationValues
         foreach (DiststoreEntry entry in entries)
         {
             string path = entry.Key[prefix.Length..];
-            string configKey = path.Replace("/", ConfigurationPath.KeyDelimiter, StringComparison.Ordinal);
+            string configKey = path.Replace("/", ConfigurationPath.KeyDelimiter);
 
             // Editors on Windows begin a file with a byte order mark.
             ReadOnlyMemory<byte> value = entry.Value.Span.StartsWith(Encoding.UTF8.Preamble)

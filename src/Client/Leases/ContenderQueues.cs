@@ -6,7 +6,7 @@ namespace Diststore.Client;
 /// </summary>
 internal sealed class ContenderQueues
 {
-    private readonly Dictionary<string, Queue> _queues = new(StringComparer.Ordinal); // Guarded by itself.
+    private readonly Dictionary<string, Queue> _queues = []; // Guarded by itself.
 
     /// <summary>
     /// Waits until the caller is the first in the queue of the key. The caller leaves the queue by disposing the

@@ -9,7 +9,7 @@ internal sealed class LeaseSightings(TimeProvider time, int maxKeys = LeaseSight
     /// </summary>
     public const int MaxKeys = 10_000;
 
-    private readonly Dictionary<string, Sighting> _seen = new(StringComparer.Ordinal); // Guarded by itself.
+    private readonly Dictionary<string, Sighting> _seen = []; // Guarded by itself.
 
     /// <summary>
     /// Records that a lease was just read, and returns how much longer the entry's version must stay unchanged before

@@ -16,8 +16,8 @@ public sealed class DiststoreTransaction
 
     private readonly List<ConditionBody> _conditions = [];
     private readonly List<OperationBody> _operations = [];
-    private readonly HashSet<string> _conditionKeys = new(StringComparer.Ordinal);
-    private readonly HashSet<string> _operationKeys = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _conditionKeys = [];
+    private readonly HashSet<string> _operationKeys = [];
 
     /// <summary>Requires that the key has this version.</summary>
     public DiststoreTransaction IfVersion(string key, EntryVersion version)

@@ -22,7 +22,7 @@ internal sealed class CopyAdmission(CacheTable copies)
     // The latest version of each key in _changes, including the changes from invalidation datagrams. Such a datagram
     // announces a change before a poll reports it. If the announced version were not remembered here, an older value
     // that arrives after the datagram would be served until the next poll.
-    private readonly Dictionary<string, LogPosition> _latestVersions = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, LogPosition> _latestVersions = [];
     private readonly Queue<ChangedKey> _changes = new();
     private readonly Queue<DeletedKeys> _deletes = new();
     private long _remembersAllAfterSequence; // _changes has every change with a higher sequence

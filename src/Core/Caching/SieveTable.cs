@@ -14,7 +14,7 @@ namespace Diststore.Core.Caching;
 internal sealed class SieveTable<TSlot>
     where TSlot : SieveSlot
 {
-    private readonly ConcurrentDictionary<string, TSlot> _slots = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, TSlot> _slots = new();
     private readonly long _maxBytes;
 
     // The slots form a circular linked list. The oldest slot is _sentinel.Newer, the newest slot is _sentinel.Older.

@@ -30,9 +30,7 @@ internal sealed class AsyncCondition
 
         // SuppressThrowing avoids a TimeoutException. Timeouts are common here, and exceptions are expensive.
         Task notified = WaitAsync().WaitAsync(timeout, time, stopping);
-        await notified.ConfigureAwait(
-            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
-        );
+        await notified.IgnoreFailure();
         stopping.ThrowIfCancellationRequested();
         return notified.IsCompletedSuccessfully;
     }

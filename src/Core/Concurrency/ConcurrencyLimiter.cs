@@ -27,30 +27,6 @@ public sealed class ConcurrencyLimiter(
     private readonly LinkedList<Waiter> _waiting = new(); // guarded by _lock
     private long _inUse; // guarded by _lock
 
-    /// <summary>The number of running callers, or the sum of their weights.</summary>
-    public long InUse
-    {
-        get
-        {
-            lock (_lock)
-            {
-                return _inUse;
-            }
-        }
-    }
-
-    /// <summary>The number of waiting callers.</summary>
-    public int Waiting
-    {
-        get
-        {
-            lock (_lock)
-            {
-                return _waiting.Count;
-            }
-        }
-    }
-
     /// <summary>
     /// Waits until the caller may run. Returns false if the caller is rejected. Otherwise the caller must call
     /// <see cref="Release"/> when it is done.

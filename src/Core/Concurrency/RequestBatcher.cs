@@ -100,9 +100,7 @@ public sealed class RequestBatcher<TRequest, TResponse>(
             Task<TResponse[]> call = batch.Age > timeout ? Reject(batch) : StartCall(batch);
 
             // An exception of the call is not thrown here. batch.Complete passes it to the callers.
-            await ((Task)call).ConfigureAwait(
-                ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
-            );
+            await call.IgnoreFailure();
 
             // Callers that have no task scheduler of their own continue inside Complete, before the next batch is sent.
             // Requests that arrive meanwhile join that next batch: fewer and larger calls have a higher throughput.

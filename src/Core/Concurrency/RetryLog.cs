@@ -18,7 +18,7 @@ public sealed class RetryLog
     /// </summary>
     public const int ComparedCharacters = 120;
 
-    private readonly HashSet<string> _reasons = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _reasons = [];
 
     /// <summary>Records a failure. Returns whether to log it.</summary>
     public bool OnFailure(string reason)

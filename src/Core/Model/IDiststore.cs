@@ -392,7 +392,12 @@ public sealed record ListResult(
     [property: Id(8)] long ValueBytes = 0,
     [property: Id(9)] long? NextCursor = null,
     [property: Id(10)] KeyTotals? Totals = null
-);
+)
+{
+    /// <summary>Returns the result of a listing that has failed.</summary>
+    public static ListResult Unavailable(string node, string? detail, bool isBusy = false) =>
+        new(IsAvailable: false, Keys: [], Next: null, Position: default, node, detail, isBusy);
+}
 
 /// <summary>The outcome of listing a node's keys.</summary>
 public enum KeysOutcome

@@ -40,8 +40,8 @@ internal sealed class ActiveRequests(NodeContext context)
     /// <summary>Waits until no request is in progress, or until the timeout. Node scheduler only.</summary>
     public async Task DrainAsync(TimeSpan timeout)
     {
-        long started = context.Time.GetTimestamp();
-        while (Volatile.Read(ref _count) > 0 && context.Time.GetElapsedTime(started) < timeout)
+        long started = context.Timestamp;
+        while (Volatile.Read(ref _count) > 0 && context.TimeSince(started) < timeout)
         {
             await Task.Delay(NodeContext.RetryPause, context.Time);
         }

@@ -25,7 +25,7 @@ internal sealed class ClusterJoin(NodeContext context)
     /// </summary>
     public async Task<string?> RunAsync()
     {
-        StoreState state = context.Store.State;
+        StoreState state = context.State;
         MasterView? view = await ReadViewAsync() ?? await FindViewOfMastersAsync();
         if (view is null)
         {

@@ -127,7 +127,7 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
             if (link is not null)
             {
                 link.ActivePolls--;
-                link.PolledAt = context.Time.GetTimestamp();
+                link.PolledAt = context.Timestamp;
             }
         }
     }
@@ -170,7 +170,7 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
             return new MessageReply(MessageOutcome.Refused);
         }
 
-        var link = new Link { PolledAt = context.Time.GetTimestamp() };
+        var link = new Link { PolledAt = context.Timestamp };
         if (!_links.TryAdd(id, link))
         {
             return new MessageReply(MessageOutcome.Refused);
@@ -203,8 +203,8 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
 
         CloseSilentLinks();
         PassToLinks(delivery);
-        long began = context.Time.GetTimestamp();
-        while (delivery.UnconfirmedLinks > 0 && context.Time.GetElapsedTime(began) < PublishWait)
+        long began = context.Timestamp;
+        while (delivery.UnconfirmedLinks > 0 && context.TimeSince(began) < PublishWait)
         {
             // Wakes several times within MaxSilence, to close the silent links whose confirmation will never come.
             await delivery.Confirmed.WaitAsync(MaxSilence / 5, context.Time, context.Stopping);
@@ -313,8 +313,7 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         }
     }
 
-    private bool IsSilent(Link link) =>
-        link.ActivePolls == 0 && context.Time.GetElapsedTime(link.PolledAt) > MaxSilence;
+    private bool IsSilent(Link link) => link.ActivePolls == 0 && context.TimeSince(link.PolledAt) > MaxSilence;
 
     private void CloseAll() => Array.ForEach([.. _links.Keys], Close);
 

@@ -19,7 +19,7 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
     // Node scheduler only.
     private readonly ConcurrencyLimiter _slots = new(MaxRunningCalls, MaxWaitingCalls, answerTimeout / 2, context.Time);
 
-    private string Name => context.Settings.Name;
+    private string Name => context.Name;
 
     /// <summary>Asks a node to give up its role.</summary>
     public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken) =>

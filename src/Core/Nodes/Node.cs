@@ -168,7 +168,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     public MasterId Id => _context.Self;
 
     /// <summary>The node's name.</summary>
-    public string Name => _context.Settings.Name;
+    public string Name => _context.Name;
 
     /// <inheritdoc/>
     public string? NotReadyReason
@@ -311,14 +311,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     /// <inheritdoc/>
     public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
     {
-        var whenStopped = new ListResult(
-            IsAvailable: false,
-            Keys: [],
-            Next: null,
-            Position: default,
-            Name,
-            StoppedMessage
-        );
+        ListResult whenStopped = ListResult.Unavailable(Name, StoppedMessage);
         return ServeAsync(() => _scanPath.ListAsync(query, cancellationToken), whenStopped, cancellationToken);
     }
 
@@ -675,7 +668,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     {
         _notReadyReason = null;
         _statusReporter.HasStarted = true;
-        _roleManager.Views.Adopt(_context.Store.State.View);
+        _roleManager.Views.Adopt(_context.State.View);
 
         _context.RunInBackground(_observer.RunAsync());
         _context.RunInBackground(_poller.RunAsync());

@@ -41,7 +41,7 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
 
     /// <summary>Purges expired idempotency records once.</summary>
     public Task PurgeIdempotencyRecordsAsync() =>
-        context.Store.State.NextPurge is null
+        context.State.NextPurge is null
             ? Task.CompletedTask
             : RemoveInStepsAsync(() => context.Store.PurgeIdempotencyRecordsAsync());
 
@@ -51,7 +51,7 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
     /// </summary>
     public async Task CollectTombstonesAsync()
     {
-        DateTimeOffset orderedBefore = context.Time.GetUtcNow() - context.Settings.TombstoneRetention;
+        DateTimeOffset orderedBefore = context.UtcNow - context.Settings.TombstoneRetention;
         await RemoveInStepsAsync(() =>
             context.Store.CollectTombstonesAsync(orderedBefore, LearnerNeedsTombstonesAfter)
         );

@@ -64,7 +64,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
     )
         where T : class
     {
-        long started = context.Time.GetTimestamp();
+        long started = context.Timestamp;
         do
         {
             MasterView? view = await FindViewAsync(writer, minEpoch);
@@ -83,7 +83,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
             }
 
             await context.Delay(NodeContext.RetryPause);
-        } while (context.Time.GetElapsedTime(started) < Timeout && !cancellationToken.IsCancellationRequested);
+        } while (context.TimeSince(started) < Timeout && !cancellationToken.IsCancellationRequested);
         return null;
     }
 
@@ -99,7 +99,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
         bool isReportDue = IsReportDue(view);
         if (views.IsNewest(view) && isReportDue)
         {
-            _lastReport = new LastReport(view.Epoch, context.Time.GetTimestamp(), ReportPeriod);
+            _lastReport = new LastReport(view.Epoch, context.Timestamp, ReportPeriod);
             context.RunInBackground(ReportAsync(view));
             _relays.OnPrimaryFailed();
         }
@@ -112,7 +112,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
             return true;
         }
 
-        return context.Time.GetElapsedTime(last.Timestamp) >= last.Pause;
+        return context.TimeSince(last.Timestamp) >= last.Pause;
     }
 
     private async Task ReportAsync(MasterView view)
@@ -125,7 +125,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
         {
             // The node that runs the registry may have failed too. Another call makes Orleans start the registry
             // elsewhere, so the next report is due after RetryPause, which is shorter than ReportPeriod.
-            _lastReport = new LastReport(view.Epoch, context.Time.GetTimestamp(), NodeContext.RetryPause);
+            _lastReport = new LastReport(view.Epoch, context.Timestamp, NodeContext.RetryPause);
         }
     }
 

@@ -20,7 +20,7 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
     /// <summary>True if the node has given up its role as the secondary or learner at an operator's request.</summary>
     public bool HasSteppedDown { get; private set; }
 
-    private string Name => context.Settings.Name;
+    private string Name => context.Name;
 
     /// <summary>Records that the node is stopping. Thread-safe.</summary>
     public void OnStopping() => _isStopping = true;
@@ -104,18 +104,18 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
     // to Settings.StallLimit for such nodes.
     private async Task GiveUpRoleWhileCandidateExistsAsync()
     {
-        long candidateSeenAt = context.Time.GetTimestamp();
+        long candidateSeenAt = context.Timestamp;
         while (roleManager.Role != NodeRole.Copies)
         {
             PingReply?[] others = await context.PingOthersAsync();
             if (others.Any(static other => other is { CanTakeRole: true }))
             {
-                candidateSeenAt = context.Time.GetTimestamp();
+                candidateSeenAt = context.Timestamp;
             }
             else
             {
                 bool haveAllReplied = others.All(static other => other is not null);
-                if (haveAllReplied || context.Time.GetElapsedTime(candidateSeenAt) >= context.Settings.StallLimit)
+                if (haveAllReplied || context.TimeSince(candidateSeenAt) >= context.Settings.StallLimit)
                 {
                     return;
                 }

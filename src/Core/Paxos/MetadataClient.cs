@@ -1,3 +1,5 @@
+using Diststore.Core.Concurrency;
+
 namespace Diststore.Core.Paxos;
 
 /// <summary>
@@ -91,9 +93,7 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
         async Task<bool> ReportAsync(string address)
         {
             Task<SignsOfLife> report = transport.At(address).ReportAliveAsync(own).WaitAsync(AttemptTimeout, time);
-            await ((Task)report).ConfigureAwait(
-                ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
-            );
+            await report.IgnoreFailure();
             return report.IsCompletedSuccessfully;
         }
     }

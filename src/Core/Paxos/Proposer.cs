@@ -422,7 +422,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
         for (int i = 0; i < members.Length; i++)
         {
             VoterInfo info = found[i]!;
-            if (!info.Listed.ToHashSet(StringComparer.Ordinal).SetEquals(context.Listed))
+            if (!info.Listed.ToHashSet().SetEquals(context.Listed))
             {
                 throw new MetadataUnavailableException(
                     $"{context.Listed[i]} lists other voters than {context.Address}: "

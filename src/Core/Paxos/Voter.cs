@@ -43,7 +43,7 @@ public sealed partial class Voter : IVoter
     private readonly MetadataQueue _queue;
     private readonly SingleFlight<bool> _saves;
     private readonly SingleFlight<bool> _attemptsToStartVoting;
-    private readonly Dictionary<string, SignOfLife> _signsOfLife = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, SignOfLife> _signsOfLife = [];
     private readonly DateTime _startedAt;
 
     // The write count of each voter, as far as this process knows: how often that voter has written its state to disk

@@ -33,7 +33,7 @@ public sealed class MasterRegistry : IRegistry
     private readonly long _startedAt;
 
     // By node name: the time of the last successful ping with a disk write, taken when the ping was sent.
-    private readonly Dictionary<string, TimeSpan> _writeProvedAt = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, TimeSpan> _writeProvedAt = [];
 
     private FailureDetector _detector = FailureDetector.None;
     private MasterId? _awaitedMaster; // must reply before a lost view is restored
@@ -529,7 +529,7 @@ public sealed class MasterRegistry : IRegistry
     private async Task<Dictionary<string, PingReply>> PingAsync(string[] names, Func<string, bool> write)
     {
         PingReply?[] replies = await Task.WhenAll(names.Select(name => PingAsync(name, write(name))));
-        return replies.OfType<PingReply>().ToDictionary(static reply => reply.Id.Name, StringComparer.Ordinal);
+        return replies.OfType<PingReply>().ToDictionary(static reply => reply.Id.Name);
     }
 
     private async Task<PingReply?> PingAsync(string name, bool write = true)
@@ -674,8 +674,8 @@ public sealed class MasterRegistry : IRegistry
     // a write. Tries up to MissedPingsLimit times, so that one missed ping does not exclude a node.
     private async Task<ForcedElectionReplies> PingForForcedElectionAsync()
     {
-        var writableNodes = new Dictionary<string, PingReply>(StringComparer.Ordinal);
-        var allNodes = new Dictionary<string, PingReply>(StringComparer.Ordinal);
+        var writableNodes = new Dictionary<string, PingReply>();
+        var allNodes = new Dictionary<string, PingReply>();
         for (int round = 0; round < FailureDetector.MissedPingsLimit; round++)
         {
             string[] notYetWritable = [.. _transport.Members.Where(name => !writableNodes.ContainsKey(name))];

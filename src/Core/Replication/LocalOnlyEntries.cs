@@ -28,7 +28,7 @@ internal sealed class LocalOnlyEntries(NodeContext context)
 
     // When this node last reported "none". The initial value is the start time of the node, because an earlier
     // incarnation may have reported "none" just before.
-    private long _lastNoneAt = context.Time.GetTimestamp();
+    private long _lastNoneAt = context.Timestamp;
 
     // When a primary first confirmed a report that this node has entries; null if that has not happened since the last
     // report of "none".
@@ -38,7 +38,7 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     public Action? OnReportNeeded { get; set; }
 
     // A put or delete in progress counts as an entry, so that "none" is not reported during the change.
-    private bool HasAny => _changesInProgress > 0 || context.Store.State.LocalEntries > 0;
+    private bool HasAny => _changesInProgress > 0 || context.State.LocalEntries > 0;
 
     // The time for which a primary relies on a report, with a margin for the difference of the clocks.
     private TimeSpan ReportLifetime => context.Settings.LocalOnlyBound * (1 + ClockMargin);
@@ -46,7 +46,7 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     /// <summary>Stores an entry. When the task completes, reads on all nodes find the entry.</summary>
     public async Task<WriteResult> PutAsync(Entry entry)
     {
-        string name = context.Settings.Name;
+        string name = context.Name;
         if (_changesInProgress >= MaxWaiting && MustWait)
         {
             const string TooMany = "too many local-only entries are waiting to be acknowledged";
@@ -105,17 +105,11 @@ internal sealed class LocalOnlyEntries(NodeContext context)
         if (!hasAny)
         {
             _lastNoneNumber = _lastReportNumber;
-            _lastNoneAt = context.Time.GetTimestamp();
+            _lastNoneAt = context.Timestamp;
             _primaryInformedAt = null;
         }
 
-        return new LocalEntriesReport(
-            context.Settings.Name,
-            context.Self.IncarnationId,
-            _lastReportNumber,
-            hasAny,
-            timestamp
-        );
+        return new LocalEntriesReport(context.Name, context.Self.IncarnationId, _lastReportNumber, hasAny, timestamp);
     }
 
     /// <summary>Records that a current primary has received a report.</summary>
@@ -123,7 +117,7 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     {
         if (report.HasAny && report.Number > _lastNoneNumber)
         {
-            _primaryInformedAt ??= context.Time.GetTimestamp();
+            _primaryInformedAt ??= context.Timestamp;
         }
     }
 
@@ -135,13 +129,13 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     // latest two lifetimes after the last "none".
     private TimeSpan RemainingWait()
     {
-        TimeSpan longestWait = (2 * ReportLifetime) - context.Time.GetElapsedTime(_lastNoneAt);
+        TimeSpan longestWait = (2 * ReportLifetime) - context.TimeSince(_lastNoneAt);
         if (_primaryInformedAt is not { } informedAt)
         {
             return longestWait;
         }
 
-        return Min(longestWait, ReportLifetime - context.Time.GetElapsedTime(informedAt));
+        return Min(longestWait, ReportLifetime - context.TimeSince(informedAt));
     }
 
     private static TimeSpan Min(TimeSpan left, TimeSpan right) => left < right ? left : right;

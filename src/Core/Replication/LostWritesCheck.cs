@@ -42,7 +42,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
             return true;
         }
 
-        LogPosition applied = context.Store.State.Applied;
+        LogPosition applied = context.State.Applied;
         if (!await CheckDamagedStoresAsync(view))
         {
             return false;

@@ -22,7 +22,7 @@ internal sealed class NodeContext
     // The maximum number of names in _seenMembers. A larger set is cleared and filled with the current members.
     private const int MaxSeenMembers = 4096;
 
-    private readonly HashSet<string> _seenMembers = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _seenMembers = [];
 
     // By node name: the source that cancels calls to that node. Holds the current primary, and former primaries that
     // are still in sync.
@@ -35,8 +35,14 @@ internal sealed class NodeContext
 
     public required NodeSettings Settings { get; init; }
 
+    /// <summary>The node's name.</summary>
+    public string Name => Settings.Name;
+
     /// <summary>The node's store, wrapped so that the node learns of each failed operation.</summary>
     public required IStore Store { get; init; }
+
+    /// <summary>The current state of the node's store.</summary>
+    public StoreState State => Store.State;
 
     /// <summary>The node's quarantined stores.</summary>
     public IQuarantine Quarantine => Store.Quarantine;
@@ -46,6 +52,12 @@ internal sealed class NodeContext
     public required TaskScheduler Scheduler { private get; init; }
 
     public required TimeProvider Time { get; init; }
+
+    /// <summary>The current timestamp, for <see cref="TimeSince"/>.</summary>
+    public long Timestamp => Time.GetTimestamp();
+
+    /// <summary>The current time of the wall clock.</summary>
+    public DateTimeOffset UtcNow => Time.GetUtcNow();
 
     public required Random Random { get; init; }
 
@@ -79,6 +91,9 @@ internal sealed class NodeContext
     /// </summary>
     public IPeer Peer(string node) =>
         Relay is { } relay && relay.Primary == node ? Transport.PeerThrough(relay.Name, node) : Transport.Peer(node);
+
+    /// <summary>Returns the time that has passed since a <see cref="Timestamp"/>. Thread-safe.</summary>
+    public TimeSpan TimeSince(long timestamp) => Time.GetElapsedTime(timestamp);
 
     /// <summary>Runs work on the node's scheduler. Thread-safe.</summary>
     public Task<T> OnSchedulerAsync<T>(Func<Task<T>> work) => NodeScheduler.RunAsync(Scheduler, work);
@@ -287,8 +302,7 @@ internal sealed class NodeContext
 
     private async Task CancelCallsAfterDelayAsync(CancellationTokenSource calls)
     {
-        await Delay(Settings.ReplyTimeout / 4)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        await Delay(Settings.ReplyTimeout / 4).IgnoreFailure();
         Cancel(calls);
 
         // CancelAsync would run the callbacks on the thread pool.

@@ -34,7 +34,7 @@ internal sealed class ReadLease
 
         // This node may have granted a lease just before it restarted. A node persists a view before it acts in that
         // view, so a store without a view has granted none.
-        bool mayHaveGranted = context.Store.State.View is not null;
+        bool mayHaveGranted = context.State.View is not null;
         _lastGrantedAt = mayHaveGranted ? FreshnessTimestamp.Now(context.Time) : FreshnessTimestamp.Never;
     }
 

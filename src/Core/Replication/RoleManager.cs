@@ -182,7 +182,7 @@ internal sealed class RoleManager
     {
         if (Changes.End.Sequence < applied.Sequence)
         {
-            Changes.Reset(Views.Active!.History, _context.Store.State.Applied);
+            Changes.Reset(Views.Active!.History, _context.State.Applied);
         }
     }
 
@@ -224,7 +224,7 @@ internal sealed class RoleManager
         {
             // Drop the copies first, so that no read finds an old copy after UpdateReadSource.
             Copies.Clear();
-            Changes.Reset(view.History, _context.Store.State.Applied);
+            Changes.Reset(view.History, _context.State.Applied);
             UpdateReadSource(FreshnessTimestamp.Never);
         }
         else
@@ -268,7 +268,7 @@ internal sealed class RoleManager
     {
         if (Primary is null)
         {
-            ResetChangesIfBehind(_context.Store.State.Applied);
+            ResetChangesIfBehind(_context.State.Applied);
             Primary = new PrimaryRole(_context, this, view, _onApplied);
             Primary.Start();
         }
@@ -290,7 +290,7 @@ internal sealed class RoleManager
             return ReadSourceKind.None;
         }
 
-        if (!Role.IsInSyncMaster() || !_context.Store.State.IsFullySynced)
+        if (!Role.IsInSyncMaster() || !_context.State.IsFullySynced)
         {
             return ReadSourceKind.Copies;
         }

@@ -64,7 +64,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
             return;
         }
 
-        if (ClusterIdentity.Differ(context.Store.State.ClusterIdentity, view.ClusterIdentity))
+        if (ClusterIdentity.Differ(context.State.ClusterIdentity, view.ClusterIdentity))
         {
             // Ignore a view of another cluster, because a foreign node may have sent it. ClusterObserver handles the
             // case that the registry itself stores a view of another cluster.
@@ -79,7 +79,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
         // After a start, Newest is null until this node adopts the view that its store remembers. Until then, the
         // remembered view serves for the comparison. The comparison below is < and not <=, so that the remembered view
         // itself can be adopted.
-        MasterView? known = Newest ?? context.Store.State.View;
+        MasterView? known = Newest ?? context.State.View;
         if (view.Epoch < known?.Epoch)
         {
             return;

@@ -31,7 +31,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
 
     // The last page that was read from each node, without its events. The next read continues after the page's Log (the
     // id of the node's event log) and Through (a revision of that event log).
-    private readonly ConcurrentDictionary<string, EventPage> _lastPageByNode = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, EventPage> _lastPageByNode = new();
 
     // The last page that this node has sent, without its events. This field needs no lock, because StopAsync sends only
     // after the send loop has ended.

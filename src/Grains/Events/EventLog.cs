@@ -23,10 +23,10 @@ public sealed class EventLog
     private readonly Lock _lock = new();
 
     // The events by id. This and all following fields are guarded by _lock.
-    private readonly Dictionary<string, StoredEvent> _events = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, StoredEvent> _events = [];
 
     // For each kind of event: the timestamp at which its current minute began, and the number of events since then.
-    private readonly Dictionary<string, (long Since, int Count)> _countsByKind = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (long Since, int Count)> _countsByKind = [];
     private long _revision; // increases with each stored event
     private long _ownEventCount; // makes the ids of this node's events unique
     private TaskCompletionSource _nextRecorded = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -197,7 +197,7 @@ public sealed class EventLog
                 .Values.Select(static stored => stored.Event)
                 .OrderBy(static clusterEvent => clusterEvent.Time)
                 .ThenBy(static clusterEvent => clusterEvent.Id, StringComparer.Ordinal)
-                .GroupBy(static clusterEvent => clusterEvent.Kind, StringComparer.Ordinal)
+                .GroupBy(static clusterEvent => clusterEvent.Kind)
                 .OrderBy(static kind => kind.Key, StringComparer.Ordinal)
                 .Select(static kind => new Queue<ClusterEvent>(kind)),
         ];

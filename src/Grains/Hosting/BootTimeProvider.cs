@@ -32,6 +32,5 @@ internal sealed class BootTimeProvider : TimeProvider
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
     private static extern int GetTime(int clock, out TimeSpec time);
 
-    [StructLayout(LayoutKind.Sequential)]
     private readonly record struct TimeSpec(nint Seconds, nint Nanoseconds);
 }

@@ -25,7 +25,7 @@ internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, I
     public bool IncludesWrites => includesWrites;
 
     /// <summary>Percent-encodes a key for the audit log. Slashes stay as they are.</summary>
-    public static string Encode(string key) => Uri.EscapeDataString(key).Replace("%2F", "/", StringComparison.Ordinal);
+    public static string Encode(string key) => Uri.EscapeDataString(key).Replace("%2F", "/");
 
     /// <summary>
     /// Logs a request. A served request gets one line for each of its <paramref name="keys"/>, which the caller has

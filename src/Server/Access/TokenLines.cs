@@ -35,7 +35,7 @@ internal static class TokenLines
             return $"which has more than {TokensFile.MaxLines} lines";
         }
 
-        var lineNumberByHash = new Dictionary<string, int>(StringComparer.Ordinal);
+        var lineNumberByHash = new Dictionary<string, int>();
         for (int i = 0; i < lines.Length; i++)
         {
             int lineNumber = i + 1;

@@ -33,7 +33,7 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
 
     // The number of writes by the name of the access token. Only valid access tokens have a name, so a client cannot
     // make this dictionary grow.
-    private readonly Dictionary<string, long> _writesByToken = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, long> _writesByToken = [];
     private RequestCounts _decayedCounts; // of all connections, in _requestWindow
     private double _keyReads; // the estimated reads of all keys, in _keyWindow
     private long _collectedAt = time.GetTimestamp(); // of the last collection; read also without the lock

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.Globalization;
 
 namespace Diststore.Server.Formats;
 
@@ -65,6 +64,5 @@ internal static class StreamIds
         return bytes;
     }
 
-    public static string ToText(this UInt128 id) =>
-        string.Create(CultureInfo.InvariantCulture, $"{(ulong)(id >> 64)}-{(ulong)id}");
+    public static string ToText(this UInt128 id) => $"{(ulong)(id >> 64)}-{(ulong)id}";
 }

@@ -78,12 +78,12 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         _tracked = connection.Features.GetRequiredFeature<TrackedConnection>();
         var lifetime = connection.Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>();
         _stopping = lifetime.ConnectionClosedRequested;
-        _session = new Session(services.Backend, this, readsCopies);
         Backend backend = services.Backend;
-        _acknowledgements = new Acknowledgements(connection, _tracked.Stats, backend.Receipts, backend.Cluster.Time);
-        _reader = new RespReader(services.Backend.MaxValueBytes, TryHoldIncompleteCommand);
+        _session = new Session(backend, this, readsCopies);
+        _acknowledgements = new Acknowledgements(connection, _tracked.Stats, backend.Receipts, Time);
+        _reader = new RespReader(backend.MaxValueBytes, TryHoldIncompleteCommand);
         SetPrincipal(principal: null);
-        services.Backend.Sessions[_session.Server.Id] = _session;
+        backend.Sessions[_session.Server.Id] = _session;
     }
 
     public string Address => $"{_connection.RemoteEndPoint}";
@@ -101,6 +101,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     public bool RequiresToken => !_services.Tokens.AllowsEveryRequest;
 
     public CancellationToken Disconnected => _connection.ConnectionClosed;
+
+    private TimeProvider Time => _services.Backend.Cluster.Time;
 
     private PipeReader Input => _connection.Transport.Input;
 
@@ -286,7 +288,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
 
         SuspendMinimumRate();
-        _receivedAt = _services.Backend.Cluster.Time.GetTimestamp(); // the wait is no latency
+        _receivedAt = Time.GetTimestamp(); // the wait is no latency
         return hasRoom
             && !_hasInputEnded
             && !Disconnected.IsCancellationRequested
@@ -339,7 +341,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     // Returns true if all input was consumed. If the session is closing, the input is dropped.
     private bool Receive(ReadResult read, int maxWaitingBytes = Pipeline.MaxBytes)
     {
-        _receivedAt = _services.Backend.Cluster.Time.GetTimestamp();
+        _receivedAt = Time.GetTimestamp();
         while (true)
         {
             long taken = _session.IsClosing ? read.Buffer.Length : TakeCommands(read.Buffer, maxWaitingBytes);
@@ -459,9 +461,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             return;
         }
 
-        TimeProvider time = _services.Backend.Cluster.Time;
-        _endingSince ??= time.GetTimestamp();
-        if (time.GetElapsedTime(_endingSince.Value) >= ClusterCalls.MaxWait)
+        _endingSince ??= Time.GetTimestamp();
+        if (Time.GetElapsedTime(_endingSince.Value) >= ClusterCalls.MaxWait)
         {
             _session.CloseWith(Failure.NothingDone("this connection ends").Text);
         }
@@ -563,9 +564,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private async Task<bool> IsStalledAsync(TimeSpan wait)
     {
         long countBefore = Interlocked.Read(ref _sentPieceCount);
-        await _sending
-            .WaitAsync(wait, _services.Backend.Cluster.Time)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _sending.WaitAsync(wait, Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return HasSentNothingSince(countBefore);
     }
 
@@ -606,10 +605,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     private void CloseBecausePipelineIsTooLong()
     {
-        TimeProvider time = _services.Backend.Cluster.Time;
         _session.CloseWith(Errors.PipelineTooLong);
         ReleaseSurplusCommandMemory();
-        _closeTimer = time.CreateTimer(_ => _connection.Abort(), state: null, CloseTimeout, Timeout.InfiniteTimeSpan);
+        _closeTimer = Time.CreateTimer(_ => _connection.Abort(), state: null, CloseTimeout, Timeout.InfiniteTimeSpan);
         _services.Disconnects.OnPipelineTooLong(Address);
     }
 

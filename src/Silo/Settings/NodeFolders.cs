@@ -1,4 +1,3 @@
-using System.Globalization;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage;
 using Diststore.Storage.Files;
@@ -11,7 +10,7 @@ internal static class NodeFolders
     private const string NamePrefix = "node-";
 
     /// <summary>Returns the name of a node. The node's folder has the same name.</summary>
-    public static string NameOf(int number) => string.Create(CultureInfo.InvariantCulture, $"{NamePrefix}{number}");
+    public static string NameOf(int number) => $"{NamePrefix}{number}";
 
     /// <summary>
     /// Returns the names of the nodes to start, normally the first <paramref name="count"/> ones. If an earlier run had

@@ -28,8 +28,7 @@ public sealed record VoterOptions(
     public IReadOnlyList<string> Join => [.. Listed.Select(WithPort)];
 
     /// <summary>Appends the port of <see cref="Endpoint"/> to a host that has no port.</summary>
-    public string WithPort(string entry) =>
-        entry.Contains(':', StringComparison.Ordinal) ? entry : $"{entry}:{Endpoint.Port}";
+    public string WithPort(string entry) => entry.Contains(':') ? entry : $"{entry}:{Endpoint.Port}";
 }
 
 /// <summary>

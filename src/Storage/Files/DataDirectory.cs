@@ -247,9 +247,7 @@ public sealed class DataDirectory : IDisposable
 
     private static IReadOnlyList<string> FilesIn(string path) =>
         [
-            .. StoreFilePatterns
-                .SelectMany(pattern => Directory.EnumerateFiles(path, pattern))
-                .Distinct(StringComparer.Ordinal),
+            .. StoreFilePatterns.SelectMany(pattern => Directory.EnumerateFiles(path, pattern)).Distinct(),
         ];
 
     /// <summary>Deletes the store's files. Other files stay.</summary>

@@ -11,7 +11,7 @@ namespace Diststore.Core.Tests.Storage;
 /// <summary>A backup is a snapshot despite concurrent writes. A restore creates a new store.</summary>
 public sealed class BackupTests : IDisposable
 {
-    private static readonly KeyScan All = new("", null, int.MaxValue, int.MaxValue, Tombstones: true);
+    private static readonly KeyScan All = new(null, int.MaxValue, int.MaxValue, Tombstones: true);
 
     private readonly TestFolder _folder = new();
     private readonly TestFolder _other = new();

@@ -46,7 +46,7 @@ public sealed class CrashTests
 
             await store.ApplyAsync(store.State.Last);
             ImmutableArray<Entry> held = (
-                await store.ScanAsync(new KeyScan("", null, int.MaxValue, int.MaxValue, true))
+                await store.ScanAsync(new KeyScan(null, int.MaxValue, int.MaxValue, true))
             ).Entries;
             Assert.True(model.Values.OrderBy(entry => entry.Key, KeyOrder.Instance).SequenceEqual(held), which);
             Assert.Equal(held.Count(entry => !entry.IsTombstone), store.State.Entries);

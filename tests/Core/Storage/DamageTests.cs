@@ -10,7 +10,7 @@ namespace Diststore.Core.Tests.Storage;
 public sealed class DamageTests : IDisposable
 {
     private const int Count = 20_000; // several blocks, and more than the cache for hot entries holds
-    private static readonly KeyScan All = new("", null, int.MaxValue, int.MaxValue, Tombstones: true);
+    private static readonly KeyScan All = new(null, int.MaxValue, int.MaxValue, Tombstones: true);
 
     private readonly TestFolder _folder = new();
 

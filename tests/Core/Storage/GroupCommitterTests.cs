@@ -17,7 +17,8 @@ public sealed class GroupCommitterTests : IDisposable
     public async Task Concurrent_appends_share_a_sync()
     {
         const int Count = 500;
-        await using RocksStore store = _folder.Open();
+        using var counts = new StorageCounts();
+        await using RocksStore store = RocksStore.Open(_folder.Options with { NodeName = counts.Node });
         LogPosition last = LogPosition.Zero;
         var answers = new List<Task<AppendResult>>();
         for (int i = 0; i < Count; i++)
@@ -32,18 +33,19 @@ public sealed class GroupCommitterTests : IDisposable
         Assert.All(results, result => Assert.Equal(AppendStatus.Persisted, result.Status));
         Assert.Equal(Enumerable.Range(1, Count).Select(i => (long)i), results.Select(result => result.Last.Sequence));
         Assert.Equal((last, Count), (store.State.Last, store.State.Pending.Count));
-        Assert.InRange(store.Instruments.Fsyncs, 1, Count / 4);
-        Assert.Equal(Count, store.Instruments.Batches);
+        Assert.InRange(counts.Fsyncs, 1, Count / 4);
+        Assert.Equal(Count, counts.Batches);
     }
 
     [Fact]
     public async Task Sequential_appends_are_each_synced_and_applies_are_not()
     {
-        await using RocksStore store = _folder.Open();
+        using var counts = new StorageCounts();
+        await using RocksStore store = RocksStore.Open(_folder.Options with { NodeName = counts.Node });
         for (int i = 1; i <= 10; i++)
         {
             await store.WriteAsync(("a", $"{i}"));
-            Assert.Equal(i, store.Instruments.Fsyncs);
+            Assert.Equal(i, counts.Fsyncs);
         }
     }
 
@@ -52,13 +54,14 @@ public sealed class GroupCommitterTests : IDisposable
     {
         const int Ahead = 1_000,
             Most = 20_000;
-        await using RocksStore store = _folder.Open();
+        using var counts = new StorageCounts();
+        await using RocksStore store = RocksStore.Open(_folder.Options with { NodeName = counts.Node });
         int count = 0;
         Task[] first = [.. Enumerable.Range(0, Ahead).Select(_ => PutAsync())];
         while (!first[^1].IsCompleted)
         {
-            Assert.InRange(store.Instruments.Batches, 0, Most);
-            if (count < store.Instruments.Batches + Ahead)
+            Assert.InRange(counts.Batches, 0, Most);
+            if (count < counts.Batches + Ahead)
             {
                 _ = PutAsync(); // the queue is never empty, unless this thread has to wait for a processor
             }
@@ -72,12 +75,13 @@ public sealed class GroupCommitterTests : IDisposable
     [Fact]
     public async Task Adopting_the_current_view_again_writes_it_again()
     {
-        await using RocksStore store = _folder.Open();
+        using var counts = new StorageCounts();
+        await using RocksStore store = RocksStore.Open(_folder.Options with { NodeName = counts.Node });
         var view = new MasterView(3, Guid.NewGuid(), new MasterId("a", store.Id, Guid.NewGuid()), null, false);
         await store.AdoptAsync(view, asPrimary: true);
-        long syncs = store.Instruments.Fsyncs;
+        long syncs = counts.Fsyncs;
         Assert.Equal(view, (await store.AdoptAsync(view, asPrimary: true)).View);
-        Assert.Equal(syncs + 1, store.Instruments.Fsyncs);
+        Assert.Equal(syncs + 1, counts.Fsyncs);
     }
 
     [Fact]
@@ -112,7 +116,7 @@ public sealed class GroupCommitterTests : IDisposable
         await Assert.ThrowsAsync<ObjectDisposedException>(async () => await store.ApplyAsync(batch.Last));
         await Assert.ThrowsAsync<ObjectDisposedException>(async () => await store.ReadAsync("a"));
         await Assert.ThrowsAsync<ObjectDisposedException>(async () =>
-            await store.ScanAsync(new KeyScan("", null, 1, 1, true))
+            await store.ScanAsync(new KeyScan(null, 1, 1, true))
         );
     }
 
@@ -121,7 +125,7 @@ public sealed class GroupCommitterTests : IDisposable
     {
         RocksStore store = _folder.Open();
         await store.FillAsync(20_000);
-        var all = new KeyScan("", null, int.MaxValue, int.MaxValue, true);
+        var all = new KeyScan(null, int.MaxValue, int.MaxValue, true);
         Task<KeyPage>[] scans = [.. Enumerable.Range(0, 20).Select(_ => store.ScanAsync(all).AsTask())];
         await store.DisposeAsync();
         foreach (Task<KeyPage> scan in scans)

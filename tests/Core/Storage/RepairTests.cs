@@ -194,7 +194,7 @@ public sealed class RepairTests : IDisposable
             },
             Comparable(store.State)
         );
-        var all = new KeyScan("", null, int.MaxValue, int.MaxValue, Tombstones: false);
+        var all = new KeyScan(null, int.MaxValue, int.MaxValue, Tombstones: false);
         Assert.True(
             (await expected.ScanAsync(all)).Entries.SequenceEqual((await store.ScanAsync(all)).Entries),
             "other entries"

@@ -34,7 +34,7 @@ public abstract partial class StoreContract
 
             Assert.Empty((await Store.ScanUserHeadsAsync(new HeadScan("\0", null, 100, int.MaxValue))).Heads);
             Assert.Equal(MemoryKey(1), (await Store.ReadAsync(MemoryKey(1)))!.Key);
-            KeyPage page = await Store.ScanAsync(new KeyScan("", null, 100, int.MaxValue, Tombstones: true));
+            KeyPage page = await Store.ScanAsync(new KeyScan(null, 100, int.MaxValue, Tombstones: true));
             Assert.Equal(
                 [MemoryKey(1), MemoryKey(2), InternalKeys.IdempotencyExpiredThrough, "a", "b", "c"],
                 page.Entries.Select(static entry => entry.Key)

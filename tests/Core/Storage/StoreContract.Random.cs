@@ -108,7 +108,7 @@ public abstract partial class StoreContract
                     do
                     {
                         string? after = to.State.Cursor?.After;
-                        page = await from.ScanAsync(new KeyScan("", after, maxKeys, maxBytes, Tombstones: true));
+                        page = await from.ScanAsync(new KeyScan(after, maxKeys, maxBytes, Tombstones: true));
                         Assert.Equal(PageOutcome.Written, await to.WritePageAsync(epoch, after, page));
                         await GoOnAsync(3);
                         to = await ReopenAsync(to, time);
@@ -264,22 +264,19 @@ public abstract partial class StoreContract
         }
 
         bool tombstones = number % 2 == 0;
-        string prefix = number % 3 == 0 ? "k/" : "";
         var pages = new List<Entry>();
         KeyPage page;
         do
         {
             page = await store.ScanAsync(
-                new KeyScan(prefix, pages.Count > 0 ? pages[^1].Key : null, 1 + (number % 5), 400, tombstones)
+                new KeyScan(pages.Count > 0 ? pages[^1].Key : null, 1 + (number % 5), 400, tombstones)
             );
             pages.AddRange(page.Entries);
             Assert.True(page.Entries.Length > 0 || !page.HasMore);
         } while (page.HasMore);
         Assert.Equal(
             model
-                .Content.Values.Where(entry =>
-                    (tombstones || !entry.IsTombstone) && entry.Key.StartsWith(prefix, StringComparison.Ordinal)
-                )
+                .Content.Values.Where(entry => tombstones || !entry.IsTombstone)
                 .OrderBy(entry => entry.Key, KeyOrder.Instance),
             pages
         );

@@ -9,7 +9,7 @@ namespace Diststore.Core.Tests.Storage;
 /// <content>Scans, changes, tombstones, local-only entries, many threads.</content>
 public abstract partial class StoreContract
 {
-    private protected static readonly KeyScan All = new("", null, int.MaxValue, int.MaxValue, Tombstones: true);
+    private protected static readonly KeyScan All = new(null, int.MaxValue, int.MaxValue, Tombstones: true);
 
     [Fact]
     public async Task Scans_go_in_the_order_of_utf8_bytes()
@@ -20,8 +20,7 @@ public abstract partial class StoreContract
 
         Assert.Equal(string.Join(' ', keys), await KeysAsync(All));
         Assert.Equal("\uFFFD \U00010000 \U00010000x \U0010FFFF", await KeysAsync(All with { After = "é" }));
-        Assert.Equal("\U00010000 \U00010000x", await KeysAsync(All with { Prefix = "\U00010000" }));
-        Assert.Equal("\U00010000x", await KeysAsync(All with { Prefix = "\U00010000", After = "\U00010000" }));
+        Assert.Equal("\U00010000x \U0010FFFF", await KeysAsync(All with { After = "\U00010000" }));
     }
 
     [Fact]
@@ -37,18 +36,14 @@ public abstract partial class StoreContract
     }
 
     [Fact]
-    public async Task A_prefix_is_itself_in_its_scan_and_after_is_not()
+    public async Task A_scan_begins_after_the_given_key()
     {
         await WriteAsync(Store, 1, Put("a", "1"), Put("ab", "1"), Put("abc", "1"), Put("ac", "1"), Put("b", "1"));
 
-        Assert.Equal("ab abc", await KeysAsync(All with { Prefix = "ab" }));
-        Assert.Equal("abc", await KeysAsync(All with { Prefix = "ab", After = "ab" }));
-        Assert.Equal("ab abc", await KeysAsync(All with { Prefix = "ab", After = "aaa" }));
-        Assert.Equal("", await KeysAsync(All with { Prefix = "ab", After = "b" }));
+        Assert.Equal("abc ac b", await KeysAsync(All with { After = "ab" }));
+        Assert.Equal("ab abc ac b", await KeysAsync(All with { After = "aaa" }));
         Assert.Equal("b", await KeysAsync(All with { After = "ac" }));
         Assert.Equal("", await KeysAsync(All with { After = "b" }));
-        Assert.Equal("", await KeysAsync(All with { Prefix = "zz" }));
-        Assert.Equal("", await KeysAsync(All with { Prefix = "0" }));
     }
 
     [Fact]
@@ -64,7 +59,6 @@ public abstract partial class StoreContract
         KeyPage live = await Store.ScanAsync(All with { MaxKeys = 3, Tombstones = false });
         Assert.Equal(3, live.Entries.Length);
         Assert.False(live.HasMore);
-        Assert.False((await Store.ScanAsync(All with { Prefix = "c", MaxKeys = 1 })).HasMore);
     }
 
     [Fact]

@@ -17,7 +17,7 @@ public static class KeyRules
             return "the key is empty";
         }
 
-        if (key.Contains('\0', StringComparison.Ordinal))
+        if (key.Contains('\0'))
         {
             return "the key contains NUL";
         }

@@ -27,7 +27,7 @@ public sealed class KeySpace
     private static readonly LogPosition PendingVersion = new(long.MaxValue, long.MaxValue);
 
     private readonly Dictionary<string, KeyState> _stored;
-    private readonly Dictionary<string, Change> _changed = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, Change> _changed = [];
     private readonly List<string> _newTrees = [];
     private readonly List<Message> _messages = [];
 
@@ -78,7 +78,7 @@ public sealed class KeySpace
     public bool HasRemovedElements { get; set; }
 
     /// <summary>The objects that the evaluator has parsed from values, by key. They live as long as the batch.</summary>
-    public Dictionary<string, object> Parsed => field ??= new Dictionary<string, object>(StringComparer.Ordinal);
+    public Dictionary<string, object> Parsed => field ??= [];
 
     /// <summary>The store; null if all entries that the commands need were read ahead.</summary>
     internal IStore? Store { get; init; }
@@ -352,7 +352,7 @@ public sealed class KeySpace
     private sealed class Step
     {
         // For each key that the step has changed: its change before the step, or null if it had none.
-        public Dictionary<string, Change?> Former { get; } = new(StringComparer.Ordinal);
+        public Dictionary<string, Change?> Former { get; } = [];
 
         public Counts Counts { get; set; }
     }

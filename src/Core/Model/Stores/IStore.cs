@@ -234,14 +234,13 @@ public enum AppendStatus
 public readonly record struct AppendResult(AppendStatus Status, LogPosition Last);
 
 /// <summary>A scan of entries.</summary>
-/// <param name="Prefix">The prefix of the keys; empty for all.</param>
 /// <param name="After">The key after which the scan starts; <see langword="null"/> for the first.</param>
 /// <param name="MaxKeys">The limit of keys.</param>
 /// <param name="MaxBytes">
 /// The size limit in bytes. The entry with which the page reaches this limit is the last one.
 /// </param>
 /// <param name="Tombstones">True to include tombstones.</param>
-public sealed record KeyScan(string Prefix, string? After, int MaxKeys, int MaxBytes, bool Tombstones);
+public sealed record KeyScan(string? After, int MaxKeys, int MaxBytes, bool Tombstones);
 
 /// <summary>The result of writing a page of a full sync.</summary>
 public enum PageOutcome

@@ -15,7 +15,7 @@ internal static class ClusterIdentity
     public static Dictionary<string, PingReply> ExcludeForeign(
         Guid cluster,
         IReadOnlyDictionary<string, PingReply> replies
-    ) => replies.Where(reply => !Differ(cluster, reply.Value.ClusterIdentity)).ToDictionary(StringComparer.Ordinal);
+    ) => replies.Where(reply => !Differ(cluster, reply.Value.ClusterIdentity)).ToDictionary();
 
     /// <summary>Finds the cluster that the nodes belong to while no view is stored.</summary>
     /// <param name="replies">The replies of the live nodes.</param>

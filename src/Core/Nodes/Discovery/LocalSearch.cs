@@ -37,7 +37,7 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
         }
 
         candidates ??= context.Transport.Members;
-        List<string> unanswered = [.. candidates.Where(node => node != context.Settings.Name)];
+        List<string> unanswered = [.. candidates.Where(node => node != context.Name)];
         if (query is not null && await FindByQueryAsync(key, query, unanswered) is { } found)
         {
             return new LocalSearchResult(found);
@@ -77,7 +77,7 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
 
     private async Task<LocalSearchResult> FindByCallsAsync(string key, List<string> unanswered)
     {
-        long started = context.Time.GetTimestamp();
+        long started = context.Timestamp;
         while (unanswered.Count > 0)
         {
             foreach (string[] nodes in unanswered.ToArray().Chunk(MaxCalls))
@@ -98,7 +98,7 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
                 break;
             }
 
-            if (context.Time.GetElapsedTime(started) >= locator.Timeout)
+            if (context.TimeSince(started) >= locator.Timeout)
             {
                 return new LocalSearchResult(Entry: null, SilentNode: unanswered[0]);
             }

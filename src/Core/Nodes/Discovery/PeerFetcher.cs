@@ -122,7 +122,7 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
     private async Task<PeerReply?[]> CallAsync(string node, FetchRequest[] requests)
     {
         // A call to this node uses no connection, so the limiter does not count it.
-        bool isCallToSelf = node == context.Settings.Name;
+        bool isCallToSelf = node == context.Name;
         if (!isCallToSelf && !await _limiter.AcquireAsync())
         {
             return [.. requests.Select(static _ => Throttled)];

@@ -26,7 +26,7 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
         }
 
         ulong id = (ulong)context.Random.NextInt64(long.MinValue, long.MaxValue);
-        var query = new WhoHasQuery(id, key, includingLocalOnly, context.Time.GetTimestamp());
+        var query = new WhoHasQuery(id, key, includingLocalOnly, context.Timestamp);
         _pending[query.Id] = query;
         channel.SendWhoHas(query.Id, key, includingLocalOnly, asksEveryNode: false);
         context.Instruments.QuerySent();
@@ -36,7 +36,7 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
     /// <summary>Multicasts a query again, and asks every node to handle it, not only a sample.</summary>
     public void SendToAll(WhoHasQuery query)
     {
-        query.OnResent(context.Time.GetTimestamp());
+        query.OnResent(context.Timestamp);
         channel.SendWhoHas(query.Id, query.Key, query.IncludesLocalOnly, asksEveryNode: true);
         context.Instruments.QuerySent();
     }

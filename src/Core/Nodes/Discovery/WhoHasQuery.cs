@@ -13,7 +13,7 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
 
     private readonly Queue<string> _holders = new();
     private readonly List<string> _localHolders = [];
-    private readonly HashSet<string> _nodesLackingLocalKey = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _nodesLackingLocalKey = [];
     private readonly AsyncCondition _responded = new();
     private long _sentAt = sentAt;
 

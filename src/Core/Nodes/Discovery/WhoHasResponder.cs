@@ -11,7 +11,7 @@ internal sealed class WhoHasResponder(
     NodeContext context
 )
 {
-    private readonly ulong _ownSenderId = DatagramCodec.SenderOf(context.Settings.Name);
+    private readonly ulong _ownSenderId = DatagramCodec.SenderOf(context.Name);
 
     /// <summary>
     /// Responds with <see cref="DatagramType.Have"/> if this node can serve the key. In a large cluster, only the
@@ -24,7 +24,7 @@ internal sealed class WhoHasResponder(
             _ownSenderId,
             context.Transport.Members.Count,
             isMaster: roleManager.ReadSource.IsFromStore,
-            holdsLocalOnly: context.Store.State.LocalEntries > 0
+            holdsLocalOnly: context.State.LocalEntries > 0
         );
         if (!sampler.Accepts(query))
         {
@@ -52,7 +52,7 @@ internal sealed class WhoHasResponder(
         {
             channel.SendResponse(sender, id, DatagramType.HaveLocal);
         }
-        else if (query.IncludingLocalOnly && context.Store.State.LocalEntries > 0)
+        else if (query.IncludingLocalOnly && context.State.LocalEntries > 0)
         {
             // A node without local-only entries stays silent, because LocalSearch does not wait for it.
             channel.SendResponse(sender, id, DatagramType.LacksLocalKey);

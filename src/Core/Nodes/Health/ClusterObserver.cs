@@ -86,7 +86,7 @@ internal sealed class ClusterObserver(
     /// reply through a relay does not count.
     /// </summary>
     public MasterId[]? ReachedNodes =>
-        context.Time.GetElapsedTime(_lastRoundStartedAt) < MaxAgeOfReachedNodes ? _reachedNodes : null;
+        context.TimeSince(_lastRoundStartedAt) < MaxAgeOfReachedNodes ? _reachedNodes : null;
 
     /// <summary>
     /// Returns whether this view is the newest, and none of its in-sync masters has answered in the last
@@ -117,7 +117,7 @@ internal sealed class ClusterObserver(
             }
 
             IEnumerable<string> names = NodesToPing(view);
-            long startedAt = context.Time.GetTimestamp();
+            long startedAt = context.Timestamp;
             string? relayedPrimary = context.Relay?.Primary;
             Task<PingReply?[]> pings = Task.WhenAll(names.Select(ping));
             await CheckRegistryAsync();
@@ -222,7 +222,7 @@ internal sealed class ClusterObserver(
         _lastReplies = [.. all.Where(reply => reply.Id == view?.Primary || members.Contains(reply.Id.Name))];
         if (_primaryReply is not null)
         {
-            Volatile.Write(ref _primaryRepliedAt, context.Time.GetTimestamp());
+            Volatile.Write(ref _primaryRepliedAt, context.Timestamp);
         }
     }
 
@@ -239,7 +239,7 @@ internal sealed class ClusterObserver(
     // Returns the in-sync masters whose stores have not replied, and a master with a restart reservation.
     private FrozenDictionary<Guid, MissingMaster> FindMissing(MasterView? view, HashSet<Guid> repliedStoreIds)
     {
-        DateTimeOffset now = context.Time.GetUtcNow();
+        DateTimeOffset now = context.UtcNow;
         if (view is null)
         {
             return FrozenDictionary<Guid, MissingMaster>.Empty;
@@ -291,7 +291,7 @@ internal sealed class ClusterObserver(
         };
         if (report?.View is { } stored)
         {
-            if (ClusterIdentity.Differ(context.Store.State.ClusterIdentity, stored.ClusterIdentity))
+            if (ClusterIdentity.Differ(context.State.ClusterIdentity, stored.ClusterIdentity))
             {
                 // After a restart the node checks its cluster again before it joins.
                 string message = $"the registry belongs to another cluster than this node's data ({stored})";

@@ -21,7 +21,7 @@ internal sealed class StatusReporter(
     /// <summary>True if the node has started its loops.</summary>
     public bool HasStarted { get; set; }
 
-    private string Name => context.Settings.Name;
+    private string Name => context.Name;
 
     /// <summary>Pings all nodes, and returns the cluster's status.</summary>
     public async Task<ClusterStatus> CollectAsync()
@@ -115,7 +115,7 @@ internal sealed class StatusReporter(
             Committed: FindCommitted(state),
             VerifiedThrough: roleManager.Scrubber.VerifiedThrough,
             IsEligible: context.Settings.IsEligible,
-            Clock: context.Time.GetUtcNow(),
+            Clock: context.UtcNow,
             FreeBytes: context.Store.RecentFreeBytes,
             LiveBytes: state.LiveBytes,
             Reached: observer.ReachedNodes,
@@ -218,6 +218,6 @@ internal sealed class StatusReporter(
         }
 
         // If an operator may have to force an election, the key counts of former masters show which one to choose.
-        return observer.LatestAvailability.MayNeedForcedElection && context.Store.State.Entries > 0;
+        return observer.LatestAvailability.MayNeedForcedElection && context.State.Entries > 0;
     }
 }

@@ -81,7 +81,7 @@ internal sealed class InvalidationPoller
         }
     }
 
-    public void ResetFailingTime() => Volatile.Write(ref _failingSince, _context.Time.GetTimestamp());
+    public void ResetFailingTime() => Volatile.Write(ref _failingSince, _context.Timestamp);
 
     /// <summary>
     /// Runs or joins a poll that begins after this call. Returns true if the poll has made the node's data current.

@@ -29,17 +29,17 @@ internal sealed class BackupSessions(NodeContext context)
     {
         if (_openSessions.Count >= MaxOpen)
         {
-            return new BackupStart(BackupOutcome.Busy, context.Settings.Name, Guid.Empty);
+            return new BackupStart(BackupOutcome.Busy, context.Name, Guid.Empty);
         }
 
-        var session = new Session(RandomIds.Create(context.Random), context.Time.GetTimestamp());
+        var session = new Session(RandomIds.Create(context.Random), context.Timestamp);
         _openSessions[session.Id] = session;
 
         // An open backup keeps the store from closing, so the backup must end when the node stops.
         session.StopRegistration = context.Stopping.UnsafeRegister(_ => End(session.Id), state: null);
         context.RunInBackground(WriteBackupToPipeAsync(session));
         context.RunInBackground(EndWhenIdleAsync(session));
-        return new BackupStart(BackupOutcome.Started, context.Settings.Name, session.Id);
+        return new BackupStart(BackupOutcome.Started, context.Name, session.Id);
     }
 
     /// <summary>
@@ -53,7 +53,7 @@ internal sealed class BackupSessions(NodeContext context)
             return new BackupPart(Bytes: null);
         }
 
-        session.LastReadAt = context.Time.GetTimestamp();
+        session.LastReadAt = context.Timestamp;
         try
         {
             byte[] bytes = await ReadPartAsync(session.Pipe.Reader);
@@ -119,7 +119,7 @@ internal sealed class BackupSessions(NodeContext context)
         while (_openSessions.ContainsKey(session.Id))
         {
             await context.Delay(IdleLimit);
-            if (context.Time.GetElapsedTime(session.LastReadAt) >= IdleLimit)
+            if (context.TimeSince(session.LastReadAt) >= IdleLimit)
             {
                 End(session.Id);
             }

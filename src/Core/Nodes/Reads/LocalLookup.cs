@@ -21,7 +21,7 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
             case ReadSourceKind.Copies:
                 return new ValueTask<LookupResult>(copies.Find(key));
             default: // the store of an in-sync master
-                LogPosition applied = context.Store.State.Applied;
+                LogPosition applied = context.State.Applied;
                 ValueTask<Entry?> read = context.Store.ReadAsync(key);
                 if (read.IsCompletedSuccessfully)
                 {
@@ -57,7 +57,7 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
         ReadSource source = roleManager.ReadSource;
         if (source.IsFromStore)
         {
-            LogPosition applied = context.Store.State.Applied;
+            LogPosition applied = context.State.Applied;
             ManyEntries read = await context.Store.ReadManyAsync(keys, maxBytes);
             return [.. read.Entries.Select(entry => ToResult(entry, source, applied))];
         }

@@ -45,7 +45,7 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
             if (activePages > MaxConcurrent)
             {
                 string detail = $"this node is already building {MaxConcurrent} pages of keys";
-                return new KeysResult(KeysOutcome.Busy, Keys: [], Next: null, context.Settings.Name, detail);
+                return new KeysResult(KeysOutcome.Busy, Keys: [], Next: null, context.Name, detail);
             }
 
             return await ReadPageAsync(after);
@@ -147,7 +147,7 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
         LocalKeysPage local = await context.Store.ScanLocalOnlyAsync(after, replicated.End, MaxPageBytes);
         var localOnly = new KeySlice(local.Keys, End: local.HasMore ? local.Keys[^1] : null);
         (string[] keys, string? next) = Merge(replicated, localOnly);
-        return new KeysResult(KeysOutcome.Page, keys, next, context.Settings.Name);
+        return new KeysResult(KeysOutcome.Page, keys, next, context.Name);
     }
 
     // Leaves out the entries that have expired by primaryClock. It is null if this node cannot estimate that clock.

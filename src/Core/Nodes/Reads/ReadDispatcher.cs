@@ -28,7 +28,7 @@ internal sealed class ReadDispatcher(
     MultiGet multiGet
 )
 {
-    private string Name => context.Settings.Name;
+    private string Name => context.Name;
 
     /// <summary>Reads one key.</summary>
     public ValueTask<ReadResult> GetAsync(string key, ReadOptions options, CancellationToken cancellationToken)
@@ -181,7 +181,7 @@ internal sealed class ReadDispatcher(
 
     private ValueTask<ReadResult> GetStrongAsync(string key, ReadOptions options, CancellationToken cancellationToken)
     {
-        LogPosition applied = context.Store.State.Applied;
+        LogPosition applied = context.State.Applied;
         Guid history = roleManager.ReadSource.History;
         bool mayReadHere = !options.OnlyIfCached && applied.Sequence >= options.MinSequence;
         Entry?[]? entries = mayReadHere ? TryReadUnderLease([key]) : null;
@@ -197,7 +197,7 @@ internal sealed class ReadDispatcher(
                     Name,
                     Forwarding: Forwarding.Request,
                     Origin: options.IncludesOrigin ? new Origin(history, applied) : null,
-                    RemainingTimeToLive: entry.ExpiresAt - context.Time.GetUtcNow()
+                    RemainingTimeToLive: entry.ExpiresAt - context.UtcNow
                 )
             );
         }
@@ -241,7 +241,7 @@ internal sealed class ReadDispatcher(
             return null;
         }
 
-        return PrimaryReads.TryMakeSnapshot(entries, context.Time.GetUtcNow()) ? entries : null;
+        return PrimaryReads.TryMakeSnapshot(entries, context.UtcNow) ? entries : null;
     }
 
     // True if this node serves reads as the primary, and the given view is still the active view.

@@ -40,7 +40,7 @@ internal sealed class ReadPath(
     private readonly LocalSearch _localSearch = new(context, locator);
     private readonly SingleFlight<SharedReadKey, ReadResult> _searches = new();
 
-    private string Name => context.Settings.Name;
+    private string Name => context.Name;
 
     private TimeSpan StalenessBound => context.Settings.MaxStaleness;
 

@@ -10,7 +10,7 @@ namespace Diststore.Core.Nodes.Reads;
 /// <summary>Forwards listings, reads of changes and the start of backups to a master. Node scheduler only.</summary>
 internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, ClusterObserver observer)
 {
-    private string Name => context.Settings.Name;
+    private string Name => context.Name;
 
     /// <summary>Lists a page of keys. Stops trying when the caller cancels.</summary>
     public async Task<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken)
@@ -22,7 +22,7 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
         if (page is null)
         {
             string reason = observer.LatestAvailability.NoAnswerReason;
-            return new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Name, reason);
+            return ListResult.Unavailable(Name, reason);
         }
 
         return page with

@@ -39,7 +39,7 @@ internal sealed class SnapshotPath
         _batcher = new RequestBatcher<string[], SnapshotReply?>(ReadBatchAsync, Busy, maxWait, context.Time);
     }
 
-    private string Name => _context.Settings.Name;
+    private string Name => _context.Name;
 
     private SnapshotReply Busy => SnapshotReply.WithoutEntries(SnapshotStatus.Busy, Name);
 

@@ -56,7 +56,7 @@ internal sealed class VersionReader(NodeContext context, LocalCache copies)
             return copy;
         }
 
-        IEnumerable<Entry> pendingEntries = context.Store.State.Pending.SelectMany(static batch => batch.Entries);
+        IEnumerable<Entry> pendingEntries = context.State.Pending.SelectMany(static batch => batch.Entries);
         Entry? pending = pendingEntries.FirstOrDefault(entry => wanted.Matches(entry));
         if (pending is not null)
         {

@@ -24,7 +24,7 @@ internal sealed class PrefixDeletes(
     TimeSpan answerTimeout
 )
 {
-    private string Name => context.Settings.Name;
+    private string Name => context.Name;
 
     // A request that has deleted some keys ends this long after its start, and reports that more keys remain. The
     // client continues with another request. A request that has deleted nothing yet goes on until answerTimeout.
@@ -32,7 +32,7 @@ internal sealed class PrefixDeletes(
 
     public async Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request)
     {
-        long started = context.Time.GetTimestamp();
+        long started = context.Timestamp;
         long deletedCount = 0;
         string? resumeAfterKey = null;
 
@@ -59,7 +59,7 @@ internal sealed class PrefixDeletes(
             deletedThrough ??= reply.DeletedThrough;
             lastDeletePosition = reply.Last;
             TimeSpan timeout = deletedCount > 0 ? TimeoutAfterProgress : answerTimeout;
-            bool isTimeUp = context.Time.GetElapsedTime(started) >= timeout;
+            bool isTimeUp = context.TimeSince(started) >= timeout;
             if (resumeAfterKey is null || deletedCount >= request.Limit || isTimeUp)
             {
                 break;

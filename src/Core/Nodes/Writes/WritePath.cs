@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
@@ -35,7 +36,7 @@ internal sealed class WritePath(
     /// <inheritdoc cref="NodeSettings.WriteTimeout"/>
     public TimeSpan AnswerTimeout => context.Settings.WriteTimeout;
 
-    private string Name => context.Settings.Name;
+    private string Name => context.Name;
 
     /// <summary>
     /// Writes all of the transaction or nothing. Retries if an attempt was certainly not done. After an unknown outcome
@@ -96,7 +97,7 @@ internal sealed class WritePath(
                 return PrimaryAttempt<WriteReply>.Retry;
             }
 
-            sentAt = context.Time.GetTimestamp();
+            sentAt = context.Timestamp;
             WriteReply? reply = await SendAsync(view, new WriteRequest(view.Epoch, transaction), clientGone);
             if (reply is null)
             {
@@ -229,7 +230,7 @@ internal sealed class WritePath(
         WriteResult result = ToResult(reply, Name);
         if (!roleManager.Role.IsInSyncMaster())
         {
-            roleManager.Copies.OnWritten(transaction, result, context.Time.GetElapsedTime(sentAt));
+            roleManager.Copies.OnWritten(transaction, result, context.TimeSince(sentAt));
         }
 
         if (result.IsAcknowledged && roleManager.Role == NodeRole.Secondary)
@@ -238,11 +239,7 @@ internal sealed class WritePath(
             // again. If the store now fails or hangs, the write is still done. So the wait has a timeout, and ignores
             // errors. FailureReportingStore reports a failure of the store to the node.
             Task applied = roleManager.Replication.OnAcknowledgedAsync(result.Version);
-            await applied
-                .WaitAsync(context.Settings.ReplyTimeout, context.Time, context.Stopping)
-                .ConfigureAwait(
-                    ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
-                );
+            await applied.WaitAsync(context.Settings.ReplyTimeout, context.Time, context.Stopping).IgnoreFailure();
         }
 
         return result;

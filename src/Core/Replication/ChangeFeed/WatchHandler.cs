@@ -49,7 +49,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         }
 
         TimeSpan wait = query.Wait < ChangesQuery.MaxWait ? query.Wait : ChangesQuery.MaxWait;
-        long started = context.Time.GetTimestamp();
+        long started = context.Timestamp;
         ResumeToken token = query.Since; // the log up to this resume token was scanned without a match
         while (true)
         {
@@ -74,7 +74,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
             }
         }
 
-        TimeSpan GetRemaining() => wait - context.Time.GetElapsedTime(started);
+        TimeSpan GetRemaining() => wait - context.TimeSince(started);
     }
 
     /// <summary>Waits until a batch is applied or the role ends. Returns false after the timeout.</summary>
@@ -89,7 +89,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
 
     private async Task<WatchReply> ScanAsync(ResumeToken since, ChangeFilter filter, Func<TimeSpan> getRemaining)
     {
-        while (!primary.HasEnded && context.Store.State.Applied.Sequence <= since.Position.Sequence)
+        while (!primary.HasEnded && context.State.Applied.Sequence <= since.Position.Sequence)
         {
             bool hasChanged = await WaitForChangeAsync(getRemaining());
             if (!hasChanged)
@@ -98,7 +98,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
             }
         }
 
-        StoreState state = context.Store.State;
+        StoreState state = context.State;
         if (primary.HasEnded)
         {
             return NotPrimary();
@@ -182,7 +182,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         new(
             ChangesOutcome.Page,
             [],
-            context.Settings.Name,
+            context.Name,
             Through: scanned.Position,
             SnapshotThrough: scanned.SnapshotThrough,
             ReadAt: scanned.ReadAt
@@ -192,7 +192,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         new(
             ChangesOutcome.Page,
             scan.Entries,
-            context.Settings.Name,
+            context.Name,
             Through: scan.ThroughPosition(since.Position),
             SnapshotThrough: since.IsStart ? scan.Applied : since.SnapshotThrough,
             ReadAt: scan.ReadAt,

@@ -25,7 +25,7 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
     private readonly Queue<(long Sequence, long Timestamp)> _checkpoints = new();
 
     // Counts nothing, so that the writes of the internal row do not appear in the metrics of users' writes.
-    private readonly NodeInstruments _noMetrics = new(context.Settings.Name, meters: null);
+    private readonly NodeInstruments _noMetrics = new(context.Name, meters: null);
     private long? _lastCheckpointAt;
 
     // True if a record was applied since the last checkpoint. Initially true, because the store may hold records of a
@@ -38,8 +38,7 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
     private TimeSpan Retention =>
         isShortLived ? context.Settings.ShortIdempotencyRetention : context.Settings.IdempotencyRetention;
 
-    private IdempotencyRange Records =>
-        isShortLived ? context.Store.State.ShortIdempotency : context.Store.State.Idempotency;
+    private IdempotencyRange Records => isShortLived ? context.State.ShortIdempotency : context.State.Idempotency;
 
     /// <summary>Notes whether an applied batch contains new idempotency records.</summary>
     public void OnApplied(Batch batch)
@@ -59,7 +58,7 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
         long newlyDueThrough = 0;
         while (
             _checkpoints.TryPeek(out (long Sequence, long Timestamp) oldest)
-            && context.Time.GetElapsedTime(oldest.Timestamp) >= Retention
+            && context.TimeSince(oldest.Timestamp) >= Retention
         )
         {
             newlyDueThrough = _checkpoints.Dequeue().Sequence;
@@ -80,13 +79,12 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
 
     private void TakeCheckpointIfDue()
     {
-        bool isDue =
-            _lastCheckpointAt is not { } last || context.Time.GetElapsedTime(last) >= Retention / MaxCheckpoints;
+        bool isDue = _lastCheckpointAt is not { } last || context.TimeSince(last) >= Retention / MaxCheckpoints;
         if (primary.IsReady && isDue && _hasNewRecords && Records.Count > 0)
         {
             _hasNewRecords = false;
-            _lastCheckpointAt = context.Time.GetTimestamp();
-            _checkpoints.Enqueue((context.Store.State.Applied.Sequence, _lastCheckpointAt.Value));
+            _lastCheckpointAt = context.Timestamp;
+            _checkpoints.Enqueue((context.State.Applied.Sequence, _lastCheckpointAt.Value));
         }
     }
 

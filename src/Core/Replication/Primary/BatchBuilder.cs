@@ -32,7 +32,7 @@ internal sealed class BatchBuilder(
     private readonly ImmutableArray<Entry>.Builder _entries = ImmutableArray.CreateBuilder<Entry>();
 
     // For each tree: the number of roots that this batch adds, less those that it replaces. RENAME does both.
-    private readonly Dictionary<string, int> _rootChanges = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, int> _rootChanges = [];
 
     /// <summary>The id of the history to which the batch belongs.</summary>
     public Guid History { get; init; }

@@ -27,7 +27,7 @@ internal static class BatchPlanner
     )
     {
         int maxKeys = writes.Sum(static write => write.Keys.Count);
-        var states = new Dictionary<string, KeyState>(maxKeys, StringComparer.Ordinal);
+        var states = new Dictionary<string, KeyState>(maxKeys);
         var keys = new List<string>(maxKeys);
         foreach (string key in writes.SelectMany(static write => write.Keys))
         {
@@ -47,7 +47,7 @@ internal static class BatchPlanner
         IEnumerable<string> keysWithNeededValues = KeysWithNeededValues(writes[..fitting], states);
         string[] keysToLoad =
         [
-            .. keysWithNeededValues.Where(key => states[key].Live is not null).Distinct(StringComparer.Ordinal),
+            .. keysWithNeededValues.Where(key => states[key].Live is not null).Distinct(),
         ];
         int loadedCount = 0;
         while (loadedCount < keysToLoad.Length)
@@ -101,7 +101,7 @@ internal static class BatchPlanner
         }
 
         // The size of the largest value that an earlier request of this batch writes, by key.
-        var largestWrittenBytes = new Dictionary<string, int>(StringComparer.Ordinal);
+        var largestWrittenBytes = new Dictionary<string, int>();
         long bytes = 0;
         int entries = 0;
         for (int i = 0; i < writes.Count; i++)

@@ -9,7 +9,7 @@ namespace Diststore.Core.Replication.Primary;
 /// </summary>
 internal sealed class BatchTrace(NodeContext context, IEnumerable<WaitingWrite> writes)
 {
-    private readonly DateTimeOffset _orderedAt = context.Time.GetUtcNow();
+    private readonly DateTimeOffset _orderedAt = context.UtcNow;
     private DateTimeOffset? _persistedAt;
     private DateTimeOffset? _persistedByOtherAt;
 
@@ -18,10 +18,10 @@ internal sealed class BatchTrace(NodeContext context, IEnumerable<WaitingWrite> 
         writes.Any(static write => write.Trace is not null) ? new BatchTrace(context, writes) : null;
 
     /// <summary>Records that this master has persisted the batch.</summary>
-    public void OnPersisted() => _persistedAt = context.Time.GetUtcNow();
+    public void OnPersisted() => _persistedAt = context.UtcNow;
 
     /// <summary>Records that the other master has persisted the batch.</summary>
-    public void OnPersistedByOther() => _persistedByOtherAt ??= context.Time.GetUtcNow();
+    public void OnPersistedByOther() => _persistedByOtherAt ??= context.UtcNow;
 
     /// <summary>Adds the steps to the traces, after the batch was applied.</summary>
     /// <param name="otherMaster">
@@ -29,7 +29,7 @@ internal sealed class BatchTrace(NodeContext context, IEnumerable<WaitingWrite> 
     /// </param>
     public void End(string? otherMaster)
     {
-        DateTimeOffset now = context.Time.GetUtcNow();
+        DateTimeOffset now = context.UtcNow;
         string self = context.Self.Name;
         DateTimeOffset persistedAt = _persistedAt ?? now;
 

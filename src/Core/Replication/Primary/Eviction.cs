@@ -30,7 +30,7 @@ internal sealed class Eviction(NodeContext context)
     /// <summary>Returns the write that frees the next bytes; null if there is room, or nothing can be freed.</summary>
     public async ValueTask<Transaction?> NextStepAsync()
     {
-        StoreState state = context.Store.State;
+        StoreState state = context.State;
         if (context.Settings.CacheGroups.Count == 0)
         {
             return null;
@@ -44,7 +44,7 @@ internal sealed class Eviction(NodeContext context)
 
         // An evicted collection frees its bytes only through its due row. If eviction went on meanwhile, it would empty
         // the cache. A due row that has failed is not due for a while.
-        DateTimeOffset now = context.Time.GetUtcNow();
+        DateTimeOffset now = context.UtcNow;
         IReadOnlyList<EntryHead?> rows = await context.Store.ReadHeadsAsync(_dueRows);
         IEnumerable<EntryHead> due = rows.OfType<EntryHead>().Where(row => row.HasExpired(now));
         Command[] commands = [.. due.Select(static row => Command.OfDueRow(row.Key))];

@@ -30,7 +30,7 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
             IReadOnlyList<EntryHead> expired = [];
             if (primary.MayOrderWrites)
             {
-                expired = await context.Store.ReadExpiredAsync(context.Time.GetUtcNow(), MaxEntriesPerRound);
+                expired = await context.Store.ReadExpiredAsync(context.UtcNow, MaxEntriesPerRound);
             }
 
             bool wereWritten = await ExpireAsync([.. expired.Where(static entry => !InternalKeys.IsDueRow(entry.Key))]);

@@ -30,7 +30,7 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
     public string[]? GetLocalHolders() =>
         _directory.GetPossibleHolders(
             context.Transport.Members,
-            context.Settings.Name,
+            context.Name,
             roleManager.LocalEntries.CreateReport(timestamp: default).HasAny
         );
 
@@ -83,9 +83,7 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
             }
         }
 
-        return primary.HasEnded
-            ? Refused()
-            : new InvalidationReply(primary.View, page, PrimaryClock: context.Time.GetUtcNow());
+        return primary.HasEnded ? Refused() : new InvalidationReply(primary.View, page, PrimaryClock: context.UtcNow);
 
         // IsMaster marks a poll of the secondary, which applies its log up to the position in the reply. That is safe
         // only if both masters are in the same view. Other nodes may poll from any view.

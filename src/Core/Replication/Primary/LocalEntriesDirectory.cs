@@ -25,7 +25,7 @@ internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan
     /// </summary>
     public const int MaxReports = 2 * MaxListedHolders;
 
-    private readonly Dictionary<string, Report> _reports = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, Report> _reports = [];
 
     /// <summary>The timestamp that the next report of a node must repeat.</summary>
     public PrimaryTimestamp Now => new(id, time.GetTimestamp());

@@ -57,7 +57,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
             {
                 await SendAsync(batch);
             }
-            else if (context.Store.State.Applied.Sequence <= _commitKnownToPeer)
+            else if (context.State.Applied.Sequence <= _commitKnownToPeer)
             {
                 await _changed.WaitAsync();
             }
@@ -77,7 +77,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     // committed, so its applied position serves as the committed position.
     private async Task SendAsync(Batch? batch)
     {
-        StoreState state = context.Store.State;
+        StoreState state = context.State;
         var request = new ReplicateRequest(view, peer, batch, state.Applied, state.AppliedDigest);
         FreshnessTimestamp sentAt = FreshnessTimestamp.Now(context.Time);
         ReplicateReply? reply = await context.CallAsync(

@@ -64,7 +64,7 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
             request.After,
             Math.Clamp(request.Limit, 1, MaxKeys),
             ListQuery.MaxBytes,
-            context.Time.GetUtcNow()
+            context.UtcNow
         );
         HeadPage page = await context.Store.ScanUserHeadsAsync(scan);
 

@@ -34,15 +34,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         if (_activeWeight + weight > MaxPages)
         {
             string detail = $"the primary is already building {MaxPages} pages of keys; try again later";
-            return new ListResult(
-                IsAvailable: false,
-                Keys: [],
-                Next: null,
-                Position: default,
-                context.Settings.Name,
-                detail,
-                IsBusy: true
-            );
+            return ListResult.Unavailable(context.Name, detail, isBusy: true);
         }
 
         _activeWeight += weight;
@@ -90,7 +82,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
 
     private ListResult ReadTotals()
     {
-        StoreState state = context.Store.State;
+        StoreState state = context.State;
         var totals = new KeyTotals(
             state.KeyCounts,
             state.LiveBytes,
@@ -99,14 +91,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
             primary.View.InSyncSet.Count(),
             [.. context.Settings.CacheGroups]
         );
-        return new ListResult(
-            IsAvailable: true,
-            Keys: [],
-            Next: null,
-            state.Applied,
-            context.Settings.Name,
-            Totals: totals
-        );
+        return new ListResult(IsAvailable: true, Keys: [], Next: null, state.Applied, context.Name, Totals: totals);
     }
 
     private async Task<ListResult> ListKeysAsync(ListQuery query)
@@ -143,7 +128,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
             [.. page.Heads.Select(static head => head.Key)],
             ListQuery.MaxBytes
         );
-        DateTimeOffset now = context.Time.GetUtcNow();
+        DateTimeOffset now = context.UtcNow;
         ListedKey[] keys =
         [
             .. read
@@ -185,7 +170,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     {
         // If `now` is null, the scan includes expired keys. A scan of a snapshot must include them, because a key that
         // has expired in the snapshot may have got a later expiry time since.
-        DateTimeOffset? now = query.Snapshot is null ? context.Time.GetUtcNow() : null;
+        DateTimeOffset? now = query.Snapshot is null ? context.UtcNow : null;
         var scan = new HeadScan(query.Prefix, after, limit, maxBytes, now) { Snapshot = query.Snapshot };
         return context.Store.ScanUserHeadsAsync(scan);
     }
@@ -197,5 +182,5 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         new(head.Key, head.Version, head.ValueBytes, head.ContentType, head.ExpiresAt, value);
 
     private ListResult ToListResult(HeadPage page, ListedKey[] keys) =>
-        new(IsAvailable: true, keys, page.Next, page.Applied, context.Settings.Name);
+        new(IsAvailable: true, keys, page.Next, page.Applied, context.Name);
 }

@@ -27,7 +27,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
         context.Time
     );
 
-    private string Name => context.Settings.Name;
+    private string Name => context.Name;
 
     /// <summary>
     /// Returns a reply for each key, with the key's entry or with "not found". A reply that does not fit into the
@@ -45,14 +45,14 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
 
             ReadSource source = roleManager.ReadSource;
             Guid history = primary.View.History;
-            LogPosition applied = context.Store.State.Applied;
+            LogPosition applied = context.State.Applied;
             IReadOnlyList<Entry?> entries = await ReadAsync(requests);
             if (primary.HasEnded)
             {
                 break;
             }
 
-            var state = new ReadState(history, applied, source.Age(context.Time), context.Time.GetUtcNow());
+            var state = new ReadState(history, applied, source.Age(context.Time), context.UtcNow);
             EntryHead[] expired =
             [
                 .. entries
@@ -119,7 +119,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
 
         // If a reader has seen a sequence that this node has not applied, another node may be the primary by now.
         bool needsVerification = requests.Any(request =>
-            request.IsStrong || context.Store.State.Applied.Sequence < request.MinSequence
+            request.IsStrong || context.State.Applied.Sequence < request.MinSequence
         );
         if (needsVerification)
         {
@@ -149,7 +149,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
                 return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name, primary.NewestView);
             }
 
-            DateTimeOffset now = context.Time.GetUtcNow();
+            DateTimeOffset now = context.UtcNow;
             Entry?[] entries = [.. stored];
             if (TryMakeSnapshot(entries, now))
             {

@@ -32,7 +32,7 @@ internal sealed class PrimaryRole
         _roleManager = roleManager;
         _onApplied = onApplied;
         View = view;
-        Log = new LogTail(context.Store.State);
+        Log = new LogTail(context.State);
         Writes = new WriteLoop(context, this, roleManager.Lease, OnApplied, roleManager.OnPublished);
         OtherMaster = new ReplicaProgress(context, roleManager, this);
         Verifier = new PrimaryVerifier(context, roleManager, this);
@@ -247,7 +247,7 @@ internal sealed class PrimaryRole
 
         _isHandingOver = true;
         _context.Log.HandingOver(view.Other!);
-        while (IsUnchanged() && _context.Store.State.Applied.Sequence < Log.Last.Sequence)
+        while (IsUnchanged() && _context.State.Applied.Sequence < Log.Last.Sequence)
         {
             // No watcher is involved here. WaitForChangeAsync simply returns when a batch is applied or the role ends.
             await Watchers.WaitForChangeAsync(_context.Settings.ReplyTimeout);
@@ -261,7 +261,7 @@ internal sealed class PrimaryRole
         await AskRegistryUntilNewViewAsync(
             view,
             isWanted: static () => true,
-            registry => registry.HandOverAsync(view.Epoch, _context.Self, _context.Store.State.Last.Sequence)
+            registry => registry.HandOverAsync(view.Epoch, _context.Self, _context.State.Last.Sequence)
         );
         return true;
 

@@ -134,7 +134,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         TransitionTo(ReplicaState.Syncing);
         _attempt = request.Attempt;
         primary.Writes.Wake();
-        StoreState state = context.Store.State;
+        StoreState state = context.State;
         bool needsOnlyChanges =
             request.SyncedThrough != LogPosition.Zero
             && request.History == View.History
@@ -161,8 +161,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         // After the last page, the learner pulls all changes since the first page was read, so their tombstones must be
         // kept. If request.After is null, the first page is being read now. Otherwise request.FirstSequence is the
         // applied sequence at which the first page was read.
-        KeepTombstonesAfter = request.After is null ? context.Store.State.Applied.Sequence : request.FirstSequence;
-        var scan = new KeyScan(Prefix: "", request.After, MaxKeys: int.MaxValue, SyncPageBytes, Tombstones: true);
+        KeepTombstonesAfter = request.After is null ? context.State.Applied.Sequence : request.FirstSequence;
+        var scan = new KeyScan(request.After, MaxKeys: int.MaxValue, SyncPageBytes, Tombstones: true);
         KeyPage page = await context.Store.ScanAsync(scan);
         return new SyncPageReply(page, View: null);
     }
@@ -175,7 +175,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
             return new SyncChangesReply(Page: null, IsCompacted: false, primary.NewestView);
         }
 
-        if (request.Since < context.Store.State.CompactedThrough)
+        if (request.Since < context.State.CompactedThrough)
         {
             return new SyncChangesReply(Page: null, IsCompacted: true, View: null);
         }

@@ -98,7 +98,7 @@ internal sealed class RunEvaluator(
     {
         Transaction request = run.Transaction;
         keys.MaxValueBytes = request.MaxBytes;
-        keys.ChangedKeys = request.HasScript ? new HashSet<string>(StringComparer.Ordinal) : null;
+        keys.ChangedKeys = request.HasScript ? new HashSet<string>() : null;
 
         // Expired keys get their tombstones now, so the version that WATCH learns does not change by itself.
         run.Keys.ForEach(key => keys.Find(key));

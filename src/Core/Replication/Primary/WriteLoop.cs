@@ -77,7 +77,7 @@ internal sealed class WriteLoop(
                 problems |= PrimaryProblems.IdempotencyFull;
             }
 
-            if (_inFlight is { } batch && context.Time.GetElapsedTime(batch.BeganAt) > context.Settings.StallLimit)
+            if (_inFlight is { } batch && context.TimeSince(batch.BeganAt) > context.Settings.StallLimit)
             {
                 problems |= PrimaryProblems.Stalled;
             }
@@ -91,7 +91,7 @@ internal sealed class WriteLoop(
     {
         get
         {
-            StoreState state = context.Store.State;
+            StoreState state = context.State;
             long quota = context.Settings.DataMaxBytes > 0 ? context.Settings.DataMaxBytes : long.MaxValue;
             long maxShortBytes = context.Settings.ShortIdempotencyMaxBytes;
             var idempotency = new IdempotencyUsage(
@@ -120,9 +120,9 @@ internal sealed class WriteLoop(
     {
         var write = new WaitingWrite(request.Transaction, context.Instruments)
         {
-            ArrivedAt = context.Time.GetTimestamp(),
+            ArrivedAt = context.Timestamp,
             Cancellation = cancellationToken,
-            Trace = RequestTrace.Current is { } span ? new WriteTrace(span.Context, context.Time.GetUtcNow()) : null,
+            Trace = RequestTrace.Current is { } span ? new WriteTrace(span.Context, context.UtcNow) : null,
         };
         if (request.Epoch != primary.View.Epoch)
         {
@@ -184,9 +184,9 @@ internal sealed class WriteLoop(
             return;
         }
 
-        foreach (Batch batch in context.Store.State.Pending)
+        foreach (Batch batch in context.State.Pending)
         {
-            _inFlight = new InFlightBatch(Writes: [], context.Time.GetTimestamp());
+            _inFlight = new InFlightBatch(Writes: [], context.Timestamp);
             await CommitAsync(batch);
         }
 
@@ -195,7 +195,7 @@ internal sealed class WriteLoop(
         await EvictAsync();
         while (!primary.HasEnded)
         {
-            TimeSpan slowPauseLeft = _slowPause - context.Time.GetElapsedTime(_slowPauseBeganAt);
+            TimeSpan slowPauseLeft = _slowPause - context.TimeSince(_slowPauseBeganAt);
             _areSlowWritesPaused = _slowPause > TimeSpan.Zero && slowPauseLeft >= EvaluationPause;
             if (!primary.MayOrderWrites || _queue.IsEmpty)
             {
@@ -238,7 +238,7 @@ internal sealed class WriteLoop(
     // Eviction does not wait in the queue, where fast writers would outrun it.
     private async Task EvictAsync()
     {
-        long beganAt = context.Time.GetTimestamp();
+        long beganAt = context.Timestamp;
         int steps = 0;
         while (primary.CanAcknowledgeWrites && await primary.Eviction.NextStepAsync() is { } step)
         {
@@ -251,7 +251,7 @@ internal sealed class WriteLoop(
 
             // A step that was refused because the view has changed is repeated. The next batch could get OOM otherwise.
             bool hasFailed = reply.Status != WriteOutcome.Done && primary.View == view;
-            TimeSpan elapsed = context.Time.GetElapsedTime(beganAt);
+            TimeSpan elapsed = context.TimeSince(beganAt);
             bool isTimeUp = Usage.IsRedisQuotaReached
                 ? elapsed >= MaxUrgentEvictionTime && steps >= MinUrgentEvictionSteps
                 : elapsed >= MaxEvictionTime;
@@ -267,7 +267,7 @@ internal sealed class WriteLoop(
     private List<WaitingWrite> TakeBatchAndRefuseAbandoned()
     {
         List<WaitingWrite> writes = _queue.TakeBatch(takesSlowWrite: !_areSlowWritesPaused);
-        long now = context.Time.GetTimestamp();
+        long now = context.Timestamp;
         foreach (WaitingWrite write in writes)
         {
             bool isLate =
@@ -321,7 +321,7 @@ internal sealed class WriteLoop(
             return;
         }
 
-        _inFlight = new InFlightBatch(writes, context.Time.GetTimestamp(), BatchTrace.Start(context, writes));
+        _inFlight = new InFlightBatch(writes, context.Timestamp, BatchTrace.Start(context, writes));
         _evaluationTime = TimeSpan.Zero;
         await PersistAsync(batch);
         ReadAhead();
@@ -346,7 +346,7 @@ internal sealed class WriteLoop(
         (Dictionary<string, KeyState> states, int fittingCount) = await BatchPlanner.ReadAsync(
             context.Store,
             writes,
-            context.Time.GetUtcNow()
+            context.UtcNow
         );
 
         // The role or the view may have changed while BatchPlanner waited for the disk.
@@ -355,10 +355,10 @@ internal sealed class WriteLoop(
             return null;
         }
 
-        long beganAt = context.Time.GetTimestamp();
+        long beganAt = context.Timestamp;
         MasterView view = primary.View;
         LogPosition logEnd = primary.Log.Last;
-        DateTimeOffset now = context.Time.GetUtcNow();
+        DateTimeOffset now = context.UtcNow;
         StoreUsage usage = Usage;
         var builder = new BatchBuilder(states, logEnd, view.Epoch, now, usage) { History = view.History };
 
@@ -378,7 +378,7 @@ internal sealed class WriteLoop(
 
         if (runs.Count == 0)
         {
-            _evaluationTime += context.Time.GetElapsedTime(beganAt);
+            _evaluationTime += context.TimeSince(beganAt);
             return new EvaluatedBatch(view, logEnd, builder.ToBatch(), Messages: []);
         }
 
@@ -405,7 +405,7 @@ internal sealed class WriteLoop(
         else
         {
             evaluator.Evaluate(runs);
-            _evaluationTime += context.Time.GetElapsedTime(beganAt);
+            _evaluationTime += context.TimeSince(beganAt);
         }
 
         return new EvaluatedBatch(view, logEnd, builder.ToBatch(), [.. keys.Messages]);
@@ -440,7 +440,7 @@ internal sealed class WriteLoop(
     {
         if (!_areSlowWritesPaused && (writes.Count > 1 || _queue.HasQuickWrites))
         {
-            _slowPauseBeganAt = context.Time.GetTimestamp();
+            _slowPauseBeganAt = context.Timestamp;
             TimeSpan elapsed = context.Time.GetElapsedTime(beganAt, _slowPauseBeganAt);
             _slowPause = elapsed < KeySpace.MaxTime ? elapsed : KeySpace.MaxTime; // the process may have been paused
         }
@@ -530,7 +530,7 @@ internal sealed class WriteLoop(
         }
         else
         {
-            var committed = new CommittedPosition(primary.View.History, context.Store.State.Applied.Sequence);
+            var committed = new CommittedPosition(primary.View.History, context.State.Applied.Sequence);
             writes.ForEach(write => write.AnswerAsEvaluated(primary.View, committed));
         }
     }

@@ -19,7 +19,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     // Keeps a sync that starts again and again from filling the text log. Each start counts as a failure until the
     // stream begins.
     private readonly RetryLog _syncStarts = new();
-    private readonly long _startedAt = context.Time.GetTimestamp();
+    private readonly long _startedAt = context.Timestamp;
 
     // The number of the current attempt to sync. It is sent to the primary, so that the primary can ignore a late
     // request of an earlier attempt.
@@ -42,7 +42,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     public bool IsStreaming { get; private set; }
 
     /// <summary>The time since the first attempt under this view.</summary>
-    public TimeSpan Age => context.Time.GetElapsedTime(_startedAt);
+    public TimeSpan Age => context.TimeSince(_startedAt);
 
     /// <summary>The number of entries and tombstones received from the primary's store.</summary>
     public long EntriesReceived { get; private set; }
@@ -79,7 +79,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             return null;
         }
 
-        StoreState state = context.Store.State;
+        StoreState state = context.State;
         _attempt++;
         var request = new SyncStartRequest(view, context.Self, state.History, state.SyncPosition, _attempt);
         SyncStartReply? reply = await CallPrimaryAsync(primary => primary.StartSyncAsync(request));
@@ -115,14 +115,14 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             return null;
         }
 
-        return context.Store.State.Applied;
+        return context.State.Applied;
     }
 
     // Pulls all entries in key order. Returns the sequence after which changes must be pulled next, or null on failure.
     // The next page is requested while the store writes the current one.
     private async Task<long?> PullPagesAsync()
     {
-        Task<SyncPageReply?> request = RequestPageAsync(context.Store.State.Cursor);
+        Task<SyncPageReply?> request = RequestPageAsync(context.State.Cursor);
         while (IsWanted)
         {
             SyncPageReply? reply = await request;
@@ -132,7 +132,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
                 return null;
             }
 
-            SyncCursor? cursor = context.Store.State.Cursor;
+            SyncCursor? cursor = context.State.Cursor;
             if (page.HasMore)
             {
                 long firstSequence = cursor?.FirstSequence ?? page.Applied.Sequence;
@@ -149,7 +149,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             context.Instruments.Synced(SyncKind.Full, page.Entries.Length);
             if (!page.HasMore)
             {
-                return context.Store.State.Cursor?.FirstSequence; // the sequence at which the first page was read
+                return context.State.Cursor?.FirstSequence; // the sequence at which the first page was read
             }
         }
 

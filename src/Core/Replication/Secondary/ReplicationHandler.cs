@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -52,7 +53,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         }
 
         bool isAligned = await context.Store.AlignAsync(request.View.Epoch, request.Epochs, request.End);
-        return isAligned ? new ReplicateReply(context.Store.State.Last) : Refusal();
+        return isAligned ? new ReplicateReply(context.State.Last) : Refusal();
     }
 
     /// <summary>
@@ -67,7 +68,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
             return Task.CompletedTask;
         }
 
-        Batch? pending = context.Store.State.Pending.Find(batch => batch.First <= write && write <= batch.Last);
+        Batch? pending = context.State.Pending.Find(batch => batch.First <= write && write <= batch.Last);
         return pending is null ? Task.CompletedTask : ApplyAsync(view, pending.Last);
     }
 
@@ -100,8 +101,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
 
         LogPosition committed = reply.Page!.Through;
         await ApplyAsync(view, committed);
-        bool isCurrent =
-            roleManager.Views.IsActiveIn(view) && context.Store.State.Applied.Sequence >= committed.Sequence;
+        bool isCurrent = roleManager.Views.IsActiveIn(view) && context.State.Applied.Sequence >= committed.Sequence;
         if (isCurrent)
         {
             roleManager.ResetChangesIfBehind(committed);
@@ -135,7 +135,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     }
 
     private bool AcceptsBatches() =>
-        context.Store.State.IsFullySynced && (roleManager.Role == NodeRole.Secondary || roleManager.IsStreaming);
+        context.State.IsFullySynced && (roleManager.Role == NodeRole.Secondary || roleManager.IsStreaming);
 
     // Applies the log up to the committed position. Calls run one after the other. So when a call completes, every
     // batch that the store has applied was also added to the recent changes (RoleManager.Changes).
@@ -149,15 +149,13 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     // because a committed position of another epoch may belong to another log.
     private async Task ApplyAfterAsync(Task previous, MasterView view, LogPosition commit, AppliedDigest digest)
     {
-        await previous.ConfigureAwait(
-            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
-        );
+        await previous.IgnoreFailure();
         if (!roleManager.Views.IsActiveIn(view.Epoch))
         {
             return;
         }
 
-        StoreState state = context.Store.State;
+        StoreState state = context.State;
         if (state.Applied.Sequence < commit.Sequence)
         {
             ImmutableList<Batch> pending = state.Pending;

@@ -49,7 +49,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
                 return LogPosition.Zero;
             }
 
-            StoreState state = context.Store.State;
+            StoreState state = context.State;
             return state.IsFullySynced && state.History == pass.History ? pass.Result.Applied : LogPosition.Zero;
         }
     }
@@ -81,8 +81,8 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         {
             await context.DelayToNextPeriod(CheckPause);
             _isPassRequested = false;
-            Guid history = context.Store.State.History;
-            long startedAt = context.Time.GetTimestamp();
+            Guid history = context.State.History;
+            long startedAt = context.Timestamp;
             ScrubResult result = await ScrubAsync(context.Store, context.Time, context.Delay);
             if (result.Difference is { } difference)
             {
@@ -91,7 +91,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
             }
             else
             {
-                context.Log.Intact(result.Applied, context.Time.GetElapsedTime(startedAt));
+                context.Log.Intact(result.Applied, context.TimeSince(startedAt));
             }
 
             _lastPass = new Pass(result, history);
@@ -149,8 +149,8 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     // given up as soon as another master is intact.
     private async Task WaitForNextPassAsync(string? difference)
     {
-        long passEndedAt = context.Time.GetTimestamp();
-        while (!_isPassRequested && context.Time.GetElapsedTime(passEndedAt) < Period)
+        long passEndedAt = context.Timestamp;
+        while (!_isPassRequested && context.TimeSince(passEndedAt) < Period)
         {
             if (difference is not null && await FindIntactMasterAsync() is { } master)
             {
@@ -167,7 +167,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     // forced election the masters may lack some of that store's data.
     private async Task DeleteDamagedStoresAsync()
     {
-        Guid history = context.Store.State.History;
+        Guid history = context.State.History;
         QuarantinedStore[] damaged = [];
         if (history != Guid.Empty)
         {
@@ -181,7 +181,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
             return;
         }
 
-        _inSyncSince ??= context.Store.State.Applied;
+        _inSyncSince ??= context.State.Applied;
         if (await FindIntactMasterAsync(_inSyncSince.Value) is { } master)
         {
             foreach (QuarantinedStore store in damaged)
@@ -209,7 +209,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
             }
 
             // A master of another history may lack data of this node's store.
-            if (view.History != context.Store.State.History)
+            if (view.History != context.State.History)
             {
                 continue;
             }

@@ -206,7 +206,7 @@ public sealed class CertificateFiles : WatchedFiles
         }
         catch (Exception exception) when (exception is CryptographicException or ArgumentException)
         {
-            if (key.Contains("BEGIN ENCRYPTED", StringComparison.Ordinal))
+            if (key.Contains("BEGIN ENCRYPTED"))
             {
                 throw Invalid(_keyFile, "which has a passphrase; remove it and protect the file instead");
             }

@@ -143,7 +143,7 @@ internal sealed class HostCheck
 
     private bool IsAllowed(string host)
     {
-        if (host.Equals(_lastAllowedHost, StringComparison.Ordinal))
+        if (host == _lastAllowedHost)
         {
             return true;
         }

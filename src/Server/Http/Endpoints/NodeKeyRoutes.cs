@@ -247,9 +247,7 @@ internal sealed class NodeKeyRoutes(
             return key + "\n";
         }
 
-        string escaped = key.Replace("%", "%25", StringComparison.Ordinal)
-            .Replace("\r", "%0D", StringComparison.Ordinal)
-            .Replace("\n", "%0A", StringComparison.Ordinal);
+        string escaped = key.Replace("%", "%25").Replace("\r", "%0D").Replace("\n", "%0A");
         return escaped + "\n";
     }
 

@@ -63,7 +63,7 @@ internal sealed class PrefixDeleteRoutes(IDiststore diststore)
             return "a parameter is missing: a prefix that is not empty, or all=yes";
         }
 
-        return prefix.Contains('\0', StringComparison.Ordinal) ? "the prefix contains NUL" : null;
+        return prefix.Contains('\0') ? "the prefix contains NUL" : null;
     }
 
     private async Task DeleteAsync(HttpContext context, PrefixDelete delete)

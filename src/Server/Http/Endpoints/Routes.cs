@@ -110,7 +110,7 @@ internal static class Routes
     private static string NameOf(EndpointBuilder route)
     {
         string pattern = ((RouteEndpointBuilder)route).RoutePattern.RawText!;
-        return pattern.Replace("**", "", StringComparison.Ordinal);
+        return pattern.Replace("**", "");
     }
 
     private static T Create<T>(IEndpointRouteBuilder routes) =>

@@ -1,5 +1,4 @@
 using System.Diagnostics.CodeAnalysis;
-using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Diststore.Core.Model.Entries;
@@ -129,9 +128,7 @@ internal static class JsonBody
         {
             long? line = exception.LineNumber + 1;
             long? column = exception.BytePositionInLine + 1;
-            return ApiProblem.BadRequest(
-                string.Create(CultureInfo.InvariantCulture, $"the body is not valid JSON at line {line}, byte {column}")
-            );
+            return ApiProblem.BadRequest($"the body is not valid JSON at line {line}, byte {column}");
         }
     }
 

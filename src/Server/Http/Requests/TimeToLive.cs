@@ -21,7 +21,7 @@ internal static class TimeToLive
         }
 
         // decimal.TryParse would ignore trailing NULs.
-        bool hasNul = text.Contains('\0', StringComparison.Ordinal);
+        bool hasNul = text.Contains('\0');
         if (
             hasNul
             || !decimal.TryParse(

@@ -1,4 +1,3 @@
-using System.Globalization;
 using Diststore.Core.Model.Entries;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Net.Http.Headers;
@@ -66,7 +65,7 @@ internal static class ByteRange
 
         body = body[from..(last + 1)];
         response.StatusCode = StatusCodes.Status206PartialContent;
-        response.Headers.ContentRange = string.Create(CultureInfo.InvariantCulture, $"bytes {from}-{last}/{length}");
+        response.Headers.ContentRange = $"bytes {from}-{last}/{length}";
         return true;
     }
 

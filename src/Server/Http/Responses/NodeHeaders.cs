@@ -20,7 +20,7 @@ internal sealed class NodeHeaders
     // values are built anew for each response.
     private const int MaxInstances = 1024;
 
-    private static readonly ConcurrentDictionary<string, NodeHeaders> InstancesByNode = new(StringComparer.Ordinal);
+    private static readonly ConcurrentDictionary<string, NodeHeaders> InstancesByNode = new();
 
     // The characters that a name may have without quotes, after its first letter ("token" in RFC 8941, section 3.3.4).
     private static readonly SearchValues<char> UnquotedCharacters = SearchValues.Create(
@@ -111,8 +111,7 @@ internal sealed class NodeHeaders
             return name;
         }
 
-        string escaped = name.Replace("\\", "\\\\", StringComparison.Ordinal)
-            .Replace("\"", "\\\"", StringComparison.Ordinal);
+        string escaped = name.Replace("\\", "\\\\").Replace("\"", "\\\"");
         return $"\"{escaped}\"";
     }
 }

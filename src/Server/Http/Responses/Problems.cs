@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net.Mime;
 using System.Text;
 using Diststore.Server.Connections;
@@ -84,7 +83,7 @@ internal static class Problems
                 headers.Allow = error.Allow;
                 break;
             case StatusCodes.Status416RangeNotSatisfiable:
-                headers.ContentRange = string.Create(CultureInfo.InvariantCulture, $"bytes */{error.Size}");
+                headers.ContentRange = $"bytes */{error.Size}";
                 break;
         }
 

@@ -57,7 +57,7 @@ internal readonly record struct BlockSpec(TimeSpan Timeout, string? Line, bool H
                     : null,
             Evaluate = call =>
             {
-                string? error = ReadSeconds(call.Command.Arguments[timeoutAt], out _);
+                string? error = ReadSeconds(call.Arguments[timeoutAt], out _);
                 Call.Require(error is null, error!);
                 row.Evaluate!(call);
             },

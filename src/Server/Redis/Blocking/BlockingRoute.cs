@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Sessions;
@@ -66,11 +67,7 @@ internal sealed class BlockingRoute(
         Task earlierTurn = backend.Waiters.AddAsync(waiter);
         try
         {
-            await earlierTurn
-                .WaitAsync(MaxWaitForRival, Time)
-                .ConfigureAwait(
-                    ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
-                );
+            await earlierTurn.WaitAsync(MaxWaitForRival, Time).IgnoreFailure();
             do
             {
                 waiter.BeginAttempt();

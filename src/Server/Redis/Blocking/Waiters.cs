@@ -71,7 +71,7 @@ internal sealed class Waiters(TimeProvider time)
     private static readonly TimeSpan RetryPeriod = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new(); // guards all fields
-    private readonly Dictionary<string, List<Waiter>> _byKey = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, List<Waiter>> _byKey = [];
     private readonly Dictionary<int, Waiter> _blocked = []; // by session; those whose first attempt has ended
     private long? _lastUnblockedAt;
     private long _retriedAt;

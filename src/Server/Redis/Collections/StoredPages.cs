@@ -1,4 +1,3 @@
-using System.Globalization;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Formats;
 using Diststore.Server.Redis.Protocol;
@@ -19,7 +18,7 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
 
     /// <summary>Returns the key of a page. The top page has the number 0.</summary>
     public static string KeyOf(string treeId, int treeIndex, long number) =>
-        string.Create(CultureInfo.InvariantCulture, $"{InternalKeys.PagesOf(treeId)}{treeIndex}/{number:x}");
+        $"{InternalKeys.PagesOf(treeId)}{treeIndex}/{number:x}";
 
     public void CheckTime() => Keys.CheckTime();
 

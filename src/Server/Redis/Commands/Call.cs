@@ -28,15 +28,20 @@ internal readonly record struct Call(
     /// <summary>The second key, as it is stored.</summary>
     public string SecondKey => Command.Keys[1];
 
+    /// <summary>The number of keys.</summary>
+    public int KeyCount => Command.Keys.Length;
+
+    /// <summary>The name and the arguments.</summary>
+    public byte[][] Arguments => Command.Arguments;
+
     /// <summary>The number of arguments with the name.</summary>
-    public int Count => Command.Arguments.Length;
+    public int Count => Arguments.Length;
 
     /// <summary>The primary's clock in Unix milliseconds.</summary>
     public long Now => Keys.Now.ToUnixTimeMilliseconds();
 
     /// <summary>Returns an argument. An option at the end can lack its argument, which is a syntax error.</summary>
-    public byte[] this[int index] =>
-        index < Count ? Command.Arguments[index] : throw new CommandException(Errors.Syntax);
+    public byte[] this[int index] => index < Count ? Arguments[index] : throw new CommandException(Errors.Syntax);
 
     /// <summary>Returns an argument in upper case, to compare it with the names of options.</summary>
     public static string Option(byte[] argument)
@@ -99,7 +104,10 @@ internal readonly record struct Call(
 
     /// <summary>Applies a change to each argument from a position on, and replies how many have succeeded.</summary>
     public void ApplyToEach(int first, Func<byte[], bool> tryChange) =>
-        Reply.Integer(Command.Arguments.Skip(first).Count(tryChange));
+        Reply.Integer(Arguments.Skip(first).Count(tryChange));
+
+    /// <summary>Returns the entry of the first key without its value; null if the key does not exist.</summary>
+    public EntryHead? FindKey() => Keys.Find(Key);
 
     /// <summary>Returns the type of a key. A missing key counts as a string.</summary>
     public ValueKind KindOf(string key) => CollectionValues.KindOf(Keys.Find(key)?.ContentType);

@@ -145,7 +145,7 @@ internal static class CollectionCommands
         // Redis ignores the options if the key does not exist.
         if (collection.Items.Count > 0)
         {
-            var options = ScanOptions.Read(call.Command.Arguments, cursorAt: 2, allowsNoValues: kind == ValueKind.Hash);
+            var options = ScanOptions.Read(call.Arguments, cursorAt: 2, allowsNoValues: kind == ValueKind.Hash);
             hasValues = kind != ValueKind.Set && !options.OmitsValues;
             fields =
                 kind == ValueKind.SortedSet

@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
 
 namespace Diststore.Server.Redis.Commands;
@@ -52,11 +53,7 @@ public sealed class CommandThread(TimeProvider time, Action<string> onStuck) : I
         TimeSpan processorTimeAtProgress = TimeSpan.Zero;
         while (true)
         {
-            await evaluation
-                .WaitAsync(CheckPeriod, time)
-                .ConfigureAwait(
-                    ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
-                );
+            await evaluation.WaitAsync(CheckPeriod, time).IgnoreFailure();
             if (evaluation.IsCompleted)
             {
                 return;

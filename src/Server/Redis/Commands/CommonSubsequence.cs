@@ -15,7 +15,7 @@ internal static class CommonSubsequence
         const string NoString = "ERR The specified keys must contain string values";
         byte[] first = call.StringOf(call.Key, NoString) ?? [];
         byte[] second = call.StringOf(call.SecondKey, NoString) ?? [];
-        var options = new HashSet<string>(StringComparer.Ordinal);
+        var options = new HashSet<string>();
         long minLength = 0;
         for (int i = 3; i < call.Count; i++)
         {

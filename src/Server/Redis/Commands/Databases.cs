@@ -97,7 +97,7 @@ internal static class Databases
         // The decoder for URLs would turn a plus sign into a blank.
         string binaryPrefix = BinaryPrefixOf(database);
         byte[] key = stored.StartsWith(binaryPrefix, StringComparison.Ordinal)
-            ? HttpUtility.UrlDecodeToBytes(stored[binaryPrefix.Length..].Replace("+", "%2B", StringComparison.Ordinal))
+            ? HttpUtility.UrlDecodeToBytes(stored[binaryPrefix.Length..].Replace("+", "%2B"))
             : Encoding.UTF8.GetBytes(stored[plainPrefix.Length..]);
 
         // HTTP clients can store any key below these prefixes.

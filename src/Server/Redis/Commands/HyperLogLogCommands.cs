@@ -23,7 +23,7 @@ internal static class HyperLogLogCommands
     private static void Add(Call call)
     {
         HyperLogLog counter = UnionOf(call);
-        bool isChanged = call.Keys.Find(call.Key) is null;
+        bool isChanged = call.FindKey() is null;
         for (int i = 2; i < call.Count; i++)
         {
             isChanged |= counter.Add(call[i]);

@@ -53,13 +53,13 @@ internal static class KeyCommands
             return;
         }
 
-        call.Keys.Put(call.Key, call.Keys.ValueOf(call.Key)!, call.Keys.Find(call.Key)!.ContentType, expiresAt);
+        call.Keys.Put(call.Key, call.Keys.ValueOf(call.Key)!, call.FindKey()!.ContentType, expiresAt);
     }
 
     /// <summary>Removes the expiry of the first key. Returns whether it had one.</summary>
     public static bool Persist(Call call)
     {
-        bool expires = call.Keys.Find(call.Key)?.ExpiresAt is not null;
+        bool expires = call.FindKey()?.ExpiresAt is not null;
         if (expires)
         {
             SetExpiry(call, expiresAt: null);
@@ -75,7 +75,7 @@ internal static class KeyCommands
 
     private static void TypeOf(Call call)
     {
-        EntryHead? head = call.Keys.Find(call.Key);
+        EntryHead? head = call.FindKey();
         call.Reply.Status(head is null ? "none" : CollectionValues.NameOf(CollectionValues.KindOf(head.ContentType)));
     }
 
@@ -84,10 +84,10 @@ internal static class KeyCommands
         string subcommand = call.OptionAt(1);
         if (subcommand is not ("ENCODING" or "REFCOUNT" or "IDLETIME" or "FREQ"))
         {
-            throw new CommandException(Errors.UnknownSubcommand(call.Command.Arguments));
+            throw new CommandException(Errors.UnknownSubcommand(call.Arguments));
         }
 
-        if (call.Keys.Find(call.Key) is not { } head)
+        if (call.FindKey() is not { } head)
         {
             call.Reply.Null();
         }
@@ -117,10 +117,10 @@ internal static class KeyCommands
     // MEMORY USAGE key [SAMPLES count]
     private static void MeasureUsage(Call call)
     {
-        Call.Require(call.OptionAt(1) == "USAGE", Errors.UnknownSubcommand(call.Command.Arguments));
+        Call.Require(call.OptionAt(1) == "USAGE", Errors.UnknownSubcommand(call.Arguments));
         Call.RequireSyntax(call.Count == 3 || (call.Count == 5 && call.OptionAt(3) == "SAMPLES"));
         long samples = call.Count == 3 ? DefaultSamples : call.IntegerAt(4, min: 0);
-        if (call.Keys.Find(call.Key) is not { } head)
+        if (call.FindKey() is not { } head)
         {
             call.Reply.Null();
             return;
@@ -137,14 +137,14 @@ internal static class KeyCommands
 
     private static void Rename(Call call)
     {
-        Call.Require(call.Keys.Find(call.Key) is not null, "ERR no such key");
+        Call.Require(call.FindKey() is not null, "ERR no such key");
         TryMove(call, replaces: true);
         call.Reply.Ok();
     }
 
     private static void RenameIfAbsent(Call call)
     {
-        Call.Require(call.Keys.Find(call.Key) is not null, "ERR no such key");
+        Call.Require(call.FindKey() is not null, "ERR no such key");
         call.Reply.Integer(TryMove(call, replaces: false));
     }
 
@@ -205,7 +205,7 @@ internal static class KeyCommands
 
     // Returns the first key; null if it does not exist, or if the second key exists and must stay.
     private static EntryHead? FindSource(Call call, bool replaces) =>
-        replaces || call.Keys.Find(call.SecondKey) is null ? call.Keys.Find(call.Key) : null;
+        replaces || call.Keys.Find(call.SecondKey) is null ? call.FindKey() : null;
 
     // The last option DB counts. The command reports invalid options when it runs.
     private static int? DatabaseOfCopy(byte[][] arguments)
@@ -221,7 +221,7 @@ internal static class KeyCommands
     {
         HashSet<string> conditions = ReadConditions(call);
         DateTimeOffset expiresAt = unit.ReadExpiry(call, index: 2, min: long.MinValue);
-        EntryHead? head = call.Keys.Find(call.Key);
+        EntryHead? head = call.FindKey();
         bool isSet = head is not null && conditions.All(condition => IsMet(condition, head.ExpiresAt, expiresAt));
         if (isSet)
         {
@@ -233,7 +233,7 @@ internal static class KeyCommands
 
     private static HashSet<string> ReadConditions(Call call)
     {
-        var conditions = new HashSet<string>(StringComparer.Ordinal);
+        var conditions = new HashSet<string>();
         for (int i = 3; i < call.Count; i++)
         {
             string option = call.OptionAt(i);
@@ -270,7 +270,7 @@ internal static class KeyCommands
     {
         const int NoExpiry = -1;
         const int NoKey = -2;
-        EntryHead? head = call.Keys.Find(call.Key);
+        EntryHead? head = call.FindKey();
         if (head?.ExpiresAt is { } expiresAt)
         {
             call.Reply.Integer(unit.CountTo(call, expiresAt));

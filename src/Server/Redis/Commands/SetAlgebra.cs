@@ -41,7 +41,7 @@ internal sealed class SetAlgebra
     public static int ReadLimit(Call call)
     {
         long limit = 0;
-        for (int i = 2 + call.Command.Keys.Length; i < call.Count; i += 2)
+        for (int i = 2 + call.KeyCount; i < call.Count; i += 2)
         {
             Call.RequireSyntax(call.OptionAt(i) == "LIMIT");
             limit = call.IntegerAt(i + 1, "ERR LIMIT can't be negative", min: 0);

@@ -124,7 +124,7 @@ internal static class SetCommands
     private static void CountIntersection(Call call)
     {
         long keyCount = call.IntegerAt(1, NoKeyCount, min: 1);
-        Call.Require(keyCount == call.Command.Keys.Length, "ERR Number of keys can't be greater than number of args");
+        Call.Require(keyCount == call.KeyCount, "ERR Number of keys can't be greater than number of args");
         int limit = SetAlgebra.ReadLimit(call);
         call.Reply.Integer(new SetAlgebra(call).CountIntersection(limit));
     }

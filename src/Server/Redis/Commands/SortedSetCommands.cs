@@ -264,7 +264,7 @@ internal static class SortedSetCommands
     {
         SetAlgebra inputs = OpenInputs(call);
         bool hasScores = false;
-        for (int i = 2 + call.Command.Keys.Length; i < call.Count; i++)
+        for (int i = 2 + call.KeyCount; i < call.Count; i++)
         {
             switch (call.OptionAt(i))
             {

@@ -49,7 +49,7 @@ internal static class SortedSetRanges
         bool hasScores = false;
         long offset = 0;
         long limit = NoLimit;
-        for (int i = call.Command.Keys.Length + 3; i < call.Count; i++)
+        for (int i = call.KeyCount + 3; i < call.Count; i++)
         {
             switch (call.OptionAt(i))
             {
@@ -127,7 +127,7 @@ internal static class SortedSetRanges
     // Opens the last key, and returns the positions between the two bounds behind it, counted from a side.
     private static RankRange Find(Call call, By by, Side side, out SortedSet set)
     {
-        int startAt = call.Command.Keys.Length + 1;
+        int startAt = call.KeyCount + 1;
         if (by == By.Rank)
         {
             long start = call.IntegerAt(startAt);

@@ -59,7 +59,7 @@ internal static class StringCommands
     public static void Update(Call call, byte[] value, string? typeIfNew = null)
     {
         RequireLength(call, value.Length);
-        EntryHead? head = call.Keys.Find(call.Key);
+        EntryHead? head = call.FindKey();
         bool keepsType = head is not null && PagedValues.TreeOf(head.ContentType) is null;
         call.Keys.Put(call.Key, value, keepsType ? head!.ContentType : typeIfNew, head?.ExpiresAt);
     }
@@ -96,14 +96,14 @@ internal static class StringCommands
     private static int LengthOf(Call call)
     {
         Call.Require(call.KindOf(call.Key) == ValueKind.String, Errors.WrongType);
-        return call.Keys.Find(call.Key)?.ValueBytes ?? 0;
+        return call.FindKey()?.ValueBytes ?? 0;
     }
 
     private static void Get(Call call) => call.Reply.BulkOrNull(call.StringOf(call.Key));
 
     private static void GetMany(Call call)
     {
-        call.Reply.Array(call.Command.Keys.Length);
+        call.Reply.Array(call.KeyCount);
         foreach (string key in call.Command.Keys)
         {
             call.Reply.BulkOrNull(call.KindOf(key) == ValueKind.String ? call.Keys.ValueOf(key) : null);
@@ -158,14 +158,14 @@ internal static class StringCommands
         DateTimeOffset? expiresAt = expiry.ReadTime(call);
         if (expiry.Name == "KEEPTTL")
         {
-            expiresAt = call.Keys.Find(call.Key)?.ExpiresAt;
+            expiresAt = call.FindKey()?.ExpiresAt;
         }
 
         byte[]? former = returnsFormer ? call.StringOf(call.Key) : null;
         bool stores = condition switch
         {
-            "NX" => call.Keys.Find(call.Key) is null,
-            "XX" => call.Keys.Find(call.Key) is not null,
+            "NX" => call.FindKey() is null,
+            "XX" => call.FindKey() is not null,
             _ => true,
         };
         if (stores)
@@ -213,7 +213,7 @@ internal static class StringCommands
 
     private static void ReplacePairs(Call call)
     {
-        for (int i = 0; i < call.Command.Keys.Length; i++)
+        for (int i = 0; i < call.KeyCount; i++)
         {
             Replace(call, call.Command.Keys[i], call[2 + (2 * i)]);
         }
@@ -244,7 +244,7 @@ internal static class StringCommands
         {
             KeyCommands.Persist(call);
         }
-        else if (expiry.Name is not null && call.Keys.Find(call.Key) is not null)
+        else if (expiry.Name is not null && call.FindKey() is not null)
         {
             KeyCommands.SetExpiry(call, expiry.ReadTime(call));
         }

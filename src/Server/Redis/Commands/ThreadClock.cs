@@ -36,6 +36,5 @@ internal static class ThreadClock
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
     private static extern int GetTime(int clock, out TimeSpec time);
 
-    [StructLayout(LayoutKind.Sequential)]
     private readonly record struct TimeSpec(nint Seconds, nint Nanoseconds);
 }

@@ -134,7 +134,7 @@ internal static class Numbers
 
         // .NET finds the digits, but has other rules for the exponent.
         string[] parts = number.ToString(CultureInfo.InvariantCulture).Split('E');
-        string digits = parts[0].Replace(".", "", StringComparison.Ordinal).TrimStart('0');
+        string digits = parts[0].Replace(".", "").TrimStart('0');
         int exponent = parts.Length > 1 ? int.Parse(parts[1], CultureInfo.InvariantCulture) : 0;
         int fractionDigits = parts[0].Split('.').ElementAtOrDefault(1)?.Length ?? 0;
         return Format(digits.TrimEnd('0'), exponent + digits.Length - fractionDigits - 1);

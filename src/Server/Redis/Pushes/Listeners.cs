@@ -7,7 +7,7 @@ internal sealed class Listeners<T>(int maxBytes)
 {
     private const int PairOverheadBytes = 256; // for one pair of a listener and a name, in both dictionaries
 
-    private readonly Dictionary<string, HashSet<T>> _byName = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, HashSet<T>> _byName = [];
     private readonly Dictionary<T, HashSet<string>> _byListener = [];
     private long _totalBytes; // the approximate memory of all pairs
 

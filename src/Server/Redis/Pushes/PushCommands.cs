@@ -33,7 +33,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     /// </summary>
     public static void Publish(Call call)
     {
-        if (CheckMessage(call.Command.Scope?.AllowedPrefix ?? "", call.Command.Arguments) is { } failure)
+        if (CheckMessage(call.Command.Scope?.AllowedPrefix ?? "", call.Arguments) is { } failure)
         {
             throw new CommandException(failure.Text);
         }

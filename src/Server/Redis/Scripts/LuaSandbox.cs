@@ -34,7 +34,7 @@ internal sealed class LuaSandbox
     private readonly Lua _lua;
     private readonly LuaValues _values;
     private readonly List<LuaFunction> _functions = []; // the interpreter has only the addresses of these delegates
-    private readonly Dictionary<string, Compiled> _compiled = new(StringComparer.Ordinal); // by digest
+    private readonly Dictionary<string, Compiled> _compiled = []; // by digest
     private readonly RespWriter _callReply = new();
     private long _bytesAfterCollection;
     private ScriptCalls? _calls; // of the running script
@@ -100,8 +100,8 @@ internal sealed class LuaSandbox
     public void Run(Call call, string digest, bool isReadOnly)
     {
         Compiled script = _compiled[digest];
-        ReadOnlySpan<byte[]> arguments = call.Command.Arguments.AsSpan(3);
-        int keyCount = call.Command.Keys.Length;
+        ReadOnlySpan<byte[]> arguments = call.Arguments.AsSpan(3);
+        int keyCount = call.KeyCount;
         _calls = new ScriptCalls(call, isReadOnly || script.IsReadOnly, script.IgnoresQuota);
         _callReply.MaxBytes = call.Reply.MaxBytes;
         _limits.Begin(call.Keys.Clock);

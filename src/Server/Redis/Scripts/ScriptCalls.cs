@@ -23,7 +23,7 @@ internal sealed class ScriptCalls(Call script, bool isReadOnly, bool ignoresQuot
     private const int MaxCursorDigits = 3 * KeyRules.MaxBytes;
 
     // The commands that a session evaluates for a client.
-    private static readonly Dictionary<string, Action<ScriptCalls, Call>> OwnCommands = new(StringComparer.Ordinal)
+    private static readonly Dictionary<string, Action<ScriptCalls, Call>> OwnCommands = new()
     {
         ["time"] = static (_, call) => ServerCommands.WriteTime(call.Reply, call.Keys.Now),
         ["ping"] = static (_, call) => Ping(call),
@@ -56,10 +56,7 @@ internal sealed class ScriptCalls(Call script, bool isReadOnly, bool ignoresQuot
             info.Evaluate is not null && info.Kind != CommandKind.Script && !info.Has(CommandTraits.Watches);
         Call.Require(isAllowed, "ERR This Redis command is not allowed from script");
         Call.Require(onlyReads || !isReadOnly, "ERR Write commands are not allowed from read-only scripts.");
-        if (info.FindKeys(arguments, _scope.Database, _scope.AllowedPrefix, out string[] keys) is { } error)
-        {
-            throw new CommandException(error);
-        }
+        Call.RequireNoError(info.FindKeys(arguments, _scope.Database, _scope.AllowedPrefix, out string[] keys));
 
         // After its first write, a script must be able to complete.
         bool isQuotaEnforced = !ignoresQuota && script.Keys.WriteCount == _writesBefore;
@@ -109,22 +106,14 @@ internal sealed class ScriptCalls(Call script, bool isReadOnly, bool ignoresQuot
 
     private void Select(Call call)
     {
-        if (Databases.Parse(call[1], out int database) is { } error)
-        {
-            throw new CommandException(error);
-        }
-
+        Call.RequireNoError(Databases.Parse(call[1], out int database));
         _scope = _scope with { Database = database };
         call.Reply.Ok();
     }
 
     private void Keys(Call call)
     {
-        if (Glob.Check(call[1]) is { } error)
-        {
-            throw new CommandException(error);
-        }
-
+        Call.RequireNoError(Glob.Check(call[1]));
         List<byte[]> keys = [];
         string? lastKey = null;
         do
@@ -138,7 +127,7 @@ internal sealed class ScriptCalls(Call script, bool isReadOnly, bool ignoresQuot
     private void Scan(Call call)
     {
         string? lastKey = LastKeyOf(call[1]);
-        byte[][] arguments = [.. call.Command.Arguments];
+        byte[][] arguments = [.. call.Arguments];
         arguments[1] = [(byte)'0'];
         ScanOptions options = ScanOptions.Read(arguments, cursorAt: 1);
 

@@ -91,7 +91,7 @@ internal static class ScriptCommands
             case "KILL" when call.Count == 2:
                 throw new CommandException("NOTBUSY No scripts in execution right now.");
             default:
-                throw new CommandException(Errors.UnknownSubcommand(call.Command.Arguments));
+                throw new CommandException(Errors.UnknownSubcommand(call.Arguments));
         }
     }
 }

@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Microsoft.Extensions.Logging;
@@ -74,7 +75,7 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
     /// <summary>Lists a page of keys. It waits like <see cref="WithinMaxWaitAsync"/>.</summary>
     public ValueTask<ListResult> ListAsync(ListQuery query, long? began = null, TimeSpan? maxWait = null)
     {
-        var timedOut = new ListResult(IsAvailable: false, Keys: [], Next: null, Position: default, Node: "", NoAnswer);
+        ListResult timedOut = ListResult.Unavailable(node: "", NoAnswer);
         return WithinMaxWaitAsync(store.ListAsync(query), timedOut, began, maxWait);
     }
 
@@ -95,10 +96,7 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
         }
 
         Task<T> result = call.AsTask();
-        // The cast is needed because only a task without a result allows SuppressThrowing.
-        await ((Task)result)
-            .WaitAsync(TimeLeft(began ?? time.GetTimestamp(), maxWait ?? MaxWait), time)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        await result.WaitAsync(TimeLeft(began ?? time.GetTimestamp(), maxWait ?? MaxWait), time).IgnoreFailure();
         if (!result.IsCompleted)
         {
             return late;

@@ -282,7 +282,7 @@ internal sealed class Pipeline(Backend backend, IClient client, ClientRuns runs,
                 continue;
             }
 
-            var states = new Dictionary<string, KeyState>(step.Command.Keys.Length, StringComparer.Ordinal);
+            var states = new Dictionary<string, KeyState>(step.Command.Keys.Length);
             foreach (string key in step.Command.Keys)
             {
                 Entry? entry = entries[nextEntry];

@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Redis.Commands;
@@ -39,9 +40,6 @@ internal sealed class RunSender(ClusterCalls cluster, Random random, int maxValu
     public const int MaxSharedBytes = Write.LongWriteBytes - 1024;
 
     private const int HashBytes = 32; // the size of a SHA-256: of an idempotency key's hash, and of a fingerprint
-
-    private const ConfigureAwaitOptions IgnoreFailure =
-        ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext;
 
     /// <summary>
     /// The longest time for which a request collects runs. Otherwise one request to a node that hangs would hold up all
@@ -174,7 +172,7 @@ internal sealed class RunSender(ClusterCalls cluster, Random random, int maxValu
 
     private async Task CollectAndSendAsync(SharedRequest request, Task previous)
     {
-        await previous.WaitAsync(MaxCollectTime, Time).ConfigureAwait(IgnoreFailure);
+        await previous.WaitAsync(MaxCollectTime, Time).IgnoreFailure();
         lock (_lock)
         {
             if (_collecting == request)
@@ -187,7 +185,7 @@ internal sealed class RunSender(ClusterCalls cluster, Random random, int maxValu
 
         // An exception is not thrown here. SetFromTask passes it to the runs.
         Task<RunOutcome> sending = SendSharedAsync(request);
-        await ((Task)sending).ConfigureAwait(IgnoreFailure);
+        await sending.IgnoreFailure();
         request.Outcome.SetFromTask(sending);
     }
 

@@ -27,7 +27,7 @@ internal sealed class Session
     // earlier commands. The protocol of this writer is the one that the client has chosen.
     private readonly RespWriter _knownReply = new();
     private readonly Queue<RespRequest> _requests = new(); // received, but not yet in the pipeline
-    private readonly Dictionary<string, LogPosition> _watchedVersions = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, LogPosition> _watchedVersions = [];
     private int _requestBytes;
     private int _watchedBytes;
 

@@ -47,7 +47,7 @@ internal static class GroupCommands
                 continue;
             }
 
-            Call.Require(call.OptionAt(i) == "ENTRIESREAD", Errors.UnknownSubcommand(call.Command.Arguments));
+            Call.Require(call.OptionAt(i) == "ENTRIESREAD", Errors.UnknownSubcommand(call.Arguments));
             i++;
             readCount = call.IntegerAt(i);
             Call.Require(readCount >= StreamRow.Unknown, "ERR value for ENTRIESREAD must be positive or -1");

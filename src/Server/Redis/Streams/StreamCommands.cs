@@ -45,7 +45,7 @@ internal static class StreamCommands
         {
             string wanted = call.TextAt(1);
             CommandInfo subcommand = Array.Find(all, row => row.Name.Equals(wanted, StringComparison.OrdinalIgnoreCase))
-                ?? throw new CommandException(Errors.UnknownSubcommand(call.Command.Arguments));
+                ?? throw new CommandException(Errors.UnknownSubcommand(call.Arguments));
             Call.Require(subcommand.Takes(call.Count), Errors.Arity($"{name}|{subcommand.Name}"));
             subcommand.Evaluate!(call);
         }
@@ -84,7 +84,7 @@ internal static class StreamCommands
         // So ids never go back, whatever the clock of a new primary says.
         UInt128 id = UInt128.Max(minId, lastId + 1);
         stream.Create();
-        stream.Entries.Set(new StreamRow(id.ToBytes(), [.. call.Command.Arguments[fieldsAt..]]));
+        stream.Entries.Set(new StreamRow(id.ToBytes(), [.. call.Arguments[fieldsAt..]]));
         trim.Apply(stream);
         stream.Save();
         call.Reply.Id(id);

@@ -29,9 +29,9 @@ internal sealed class StreamReads
     private StreamReads(Call call, char newEntriesSign)
     {
         _call = call;
-        _options = FindOptions(call.Command.Arguments);
+        _options = FindOptions(call.Arguments);
         _replyStart = call.Reply.Length;
-        _nextArguments = [.. call.Command.Arguments];
+        _nextArguments = [.. call.Arguments];
         if (_options.TryGetValue("BLOCK", out int timeoutAt))
         {
             Call.Require(
@@ -104,7 +104,7 @@ internal sealed class StreamReads
     // Returns the position behind the name of each option. The last option is STREAMS, unless one is wrong.
     private static Dictionary<string, int> FindOptions(byte[][] arguments)
     {
-        var positions = new Dictionary<string, int>(StringComparer.Ordinal);
+        var positions = new Dictionary<string, int>();
         int at = 1;
         while (at < arguments.Length)
         {
@@ -125,7 +125,7 @@ internal sealed class StreamReads
     // The function gets a key's index and the position of its id. It writes the entries; false omits the stream.
     private void WriteStreams(Func<int, int, bool> write)
     {
-        int keyCount = _call.Command.Keys.Length;
+        int keyCount = _call.KeyCount;
         int written = 0;
         for (int i = 0; i < keyCount; i++)
         {
