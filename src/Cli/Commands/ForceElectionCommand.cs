@@ -87,7 +87,8 @@ internal sealed class ForceElectionCommand : ClusterCommand
         string text = $"The cluster loses all writes that {node} does not have";
         if (chosen?.Node is { IsReachable: true, Last: { } last })
         {
-            text = $"{node} holds the log up to {last} (keys: {chosen.Node.Keys:N0}). The cluster loses all later writes";
+            text =
+                $"{node} holds the log up to {last} (keys: {chosen.Node.Keys:N0}). The cluster loses all later writes";
         }
 
         string[] missing =

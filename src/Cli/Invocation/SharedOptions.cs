@@ -147,8 +147,7 @@ internal sealed class SharedOptions(Terminal terminal)
     private static string[] SplitAtCommas(string urls) =>
         urls.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
 
-    private static string WithScheme(string url) =>
-        url.Contains("://") ? url : $"http://{url}";
+    private static string WithScheme(string url) => url.Contains("://") ? url : $"http://{url}";
 
     private static string? ReadBearerToken(string? file)
     {

@@ -122,7 +122,8 @@ internal static class ClusterText
         {
             { Missing: { } missing } => missing.StateText(),
             { State: "silent" } => "does not answer",
-            { State: "syncing", SyncedFraction: { } synced } => $"syncing, has {Math.Floor(synced * 100):F0} % of the keys",
+            { State: "syncing", SyncedFraction: { } synced } =>
+                $"syncing, has {Math.Floor(synced * 100):F0} % of the keys",
             _ => row.State,
         };
 

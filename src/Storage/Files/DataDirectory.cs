@@ -246,9 +246,7 @@ public sealed class DataDirectory : IDisposable
     public IReadOnlyList<string> Files() => FilesIn(_path);
 
     private static IReadOnlyList<string> FilesIn(string path) =>
-        [
-            .. StoreFilePatterns.SelectMany(pattern => Directory.EnumerateFiles(path, pattern)).Distinct(),
-        ];
+        [.. StoreFilePatterns.SelectMany(pattern => Directory.EnumerateFiles(path, pattern)).Distinct()];
 
     /// <summary>Deletes the store's files. Other files stay.</summary>
     public void Clear()

@@ -45,10 +45,7 @@ internal static class BatchPlanner
 
         int fitting = CountFitting(writes, states, now);
         IEnumerable<string> keysWithNeededValues = KeysWithNeededValues(writes[..fitting], states);
-        string[] keysToLoad =
-        [
-            .. keysWithNeededValues.Where(key => states[key].Live is not null).Distinct(),
-        ];
+        string[] keysToLoad = [.. keysWithNeededValues.Where(key => states[key].Live is not null).Distinct()];
         int loadedCount = 0;
         while (loadedCount < keysToLoad.Length)
         {
