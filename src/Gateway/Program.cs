@@ -74,7 +74,8 @@ static async Task StartAsync(WebApplication app, GatewaySettings settings)
 static string Banner(WebApplication app, GatewaySettings settings, string? warning)
 {
     // Kestrel lists the ports for Redis as URLs too, after those for HTTP.
-    string urls = string.Join(' ', app.Urls.SkipLast(settings.RedisPorts.Count()));
+    int redisUrls = settings.RedisPorts.Count() * settings.WithLoopback(settings.RedisAddress).Count;
+    string urls = string.Join(' ', app.Urls.SkipLast(redisUrls));
     string banner =
         $"Diststore gateway {ProductVersion.Text} on {urls}{settings.RedisPortsText}, "
         + $"cluster '{settings.Cluster.Id}'. Ctrl-C stops it.";

@@ -7,11 +7,11 @@ using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Server.Http;
+using Diststore.Server.Redis;
+using Diststore.Server.Redis.Commands;
+using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
-using Microsoft.AspNetCore.Hosting.Server;
-using Microsoft.AspNetCore.Hosting.Server.Features;
-using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -31,15 +31,14 @@ public sealed class DiststoreTestNode : IAsyncDisposable
     private DiststoreTestNode(WebApplication app, Node node)
     {
         (_app, _node) = (app, node);
-        Address = new Uri(
-            app.Services.GetRequiredService<IServer>()
-                .Features.GetRequiredFeature<IServerAddressesFeature>()
-                .Addresses.Single()
-        );
+        Address = new Uri(app.Urls.First());
     }
 
     /// <summary>The address of the HTTP API, such as <c>http://127.0.0.1:41234</c>.</summary>
     public Uri Address { get; }
+
+    /// <summary>The Redis port of a node from <see cref="StartWithRedisAsync"/>.</summary>
+    public int RedisPort => new Uri(_app.Urls.ElementAt(1)).Port;
 
     /// <summary>Starts a node. When this returns, the node accepts reads and writes.</summary>
     /// <param name="time">The clock by which entries expire, or null for the system's.</param>
@@ -47,16 +46,40 @@ public sealed class DiststoreTestNode : IAsyncDisposable
     /// <exception cref="InvalidOperationException">
     /// The node did not start within its timeouts, on a very busy machine.
     /// </exception>
-    public static async Task<DiststoreTestNode> StartAsync(
+    public static Task<DiststoreTestNode> StartAsync(
         TimeProvider? time = null,
         CancellationToken cancellationToken = default
+    ) => StartAsync(new NodeSettings { Name = Name }, configure: null, time ?? TimeProvider.System, cancellationToken);
+
+    /// <summary>Starts a node that also has a Redis port.</summary>
+    /// <param name="configure">Changes the options of the ports.</param>
+    /// <param name="quotaBytes">The setting <c>Data:MaxBytes</c>.</param>
+    public static Task<DiststoreTestNode> StartWithRedisAsync(
+        Action<ServerOptions>? configure = null,
+        long quotaBytes = 0
     )
     {
-        time ??= TimeProvider.System;
+        var settings = new NodeSettings
+        {
+            Name = Name,
+            DataMaxBytes = quotaBytes,
+            Commands = new CommandEvaluator(),
+            CommandThread = new CommandThread(TimeProvider.System, onStuck: Environment.FailFast),
+        };
+        return StartAsync(settings, configure, TimeProvider.System, CancellationToken.None);
+    }
+
+    private static async Task<DiststoreTestNode> StartAsync(
+        NodeSettings settings,
+        Action<ServerOptions>? configure,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
+    {
         var transport = new SingleNodeTransport(Name, time, new Random());
         var store = new MemoryStore(Guid.NewGuid(), time);
         var node = new Node(
-            new NodeSettings { Name = Name },
+            settings,
             store,
             transport,
             new NodeScheduler(),
@@ -68,8 +91,18 @@ public sealed class DiststoreTestNode : IAsyncDisposable
 
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore();
-        builder.ListenOn(IPAddress.Loopback, port: 0);
-        builder.Services.AddDiststoreHttp(static options => options.Name = Name);
+        builder.ListenOn([IPAddress.Loopback], port: 0);
+        builder.Services.AddDiststoreHttp(options =>
+        {
+            options.Name = Name;
+            configure?.Invoke(options);
+        });
+        if (settings.Commands is not null)
+        {
+            var port = new RedisPort(new IPEndPoint(IPAddress.Loopback, 0), ReadsCopies: false);
+            builder.ListenForRedis(port, _ => node, allowsFlush: false);
+        }
+
         builder.Services.AddSingleton(time);
         builder.Services.AddSingleton<IClusterStats>(static services => new SingleNodeStats(
             Name,

@@ -134,6 +134,8 @@ internal sealed class VoterTransport(SimNetwork network, SimHost self) : IVoterT
     {
         public Task<VoterInfo> DescribeAsync(Guid asking) => CallAsync(v => v.DescribeAsync(asking));
 
+        public Task<VoterInfo> ProbeAsync(Guid voter) => CallAsync(v => v.ProbeAsync(voter));
+
         public Task<VoterReply> ReadAcceptedAsync(Guid voter) => CallAsync(v => v.ReadAcceptedAsync(voter));
 
         public Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot) =>

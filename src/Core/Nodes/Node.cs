@@ -190,7 +190,9 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
                 return "its data has another history than the masters' view; an operator must force an election";
             }
 
-            return null;
+            // If the node were ready before its voter counts, a rolling restart could stop the second voter. If the
+            // majority is lost already, the node stays ready for reads.
+            return Availability.IsRegistryReachable ? _context.Settings.VoterProblem() : null;
         }
     }
 

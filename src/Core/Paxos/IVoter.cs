@@ -16,6 +16,10 @@ public interface IVoter
     /// </param>
     Task<VoterInfo> DescribeAsync(Guid asking);
 
+    /// <summary>Calls <see cref="DescribeAsync"/> at another voter, at the address that this process knows.</summary>
+    /// <exception cref="MetadataUnavailableException">That voter is unknown, or does not answer.</exception>
+    Task<VoterInfo> ProbeAsync(Guid voter);
+
     /// <summary>Returns the value that the voter accepted last.</summary>
     Task<VoterReply> ReadAcceptedAsync(Guid voter);
 

@@ -292,6 +292,20 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     public Task<VoterInfo?> DescribeAsync(string address, Guid asking) =>
         CallOrNullAsync(() => VoterAt(address).DescribeAsync(asking));
 
+    /// <summary>Returns whether another voter answers, but does not find this process when it calls back.</summary>
+    public async Task<bool> CannotCallBackAsync(VoterId other, Guid ownId)
+    {
+        string address = AddressOf(other);
+        VoterInfo? info = await DescribeAsync(address, Guid.Empty);
+        if (info?.Id != other.Id)
+        {
+            return false;
+        }
+
+        VoterInfo? found = await CallOrNullAsync(() => VoterAt(address).ProbeAsync(ownId));
+        return found?.Incarnation != Incarnation;
+    }
+
     /// <summary>
     /// Throws if all other processes that answer belong to another cluster. Otherwise this process would stay alone,
     /// and look healthy.
@@ -346,7 +360,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
 
         if (silent.Count > 0)
         {
-            text += $"; start the nodes at {AddressListOf(silent)}";
+            text += $"; no answer from {AddressListOf(silent)}: if a node is off, start it";
         }
 
         if (!voters.HasMajority(mayVoteAgain))

@@ -1,3 +1,4 @@
+using System.Net;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Microsoft.Extensions.Logging;
@@ -198,6 +199,32 @@ public sealed partial class Voter : IVoter
         }
 
         return reply.Outcome == ChangeOutcome.Done;
+    }
+
+    /// <summary>
+    /// Returns the voters that answer, but cannot call this voter back by its host name. That happens after a move,
+    /// while DNS still gives the former address. For those voters, this one does not count.
+    /// </summary>
+    public async Task<VoterId[]> FindVotersThatMissThisOneAsync()
+    {
+        VoterId[] members = Known?.Voters.Members ?? [];
+        VoterId? own = members.FirstOrDefault(voter => voter.Id == Id);
+        if (own is null || IPEndPoint.TryParse(own.Address, out _))
+        {
+            return [];
+        }
+
+        VoterId[] others = [.. members.Where(voter => voter != own)];
+        bool[] misses = await Task.WhenAll(others.Select(other => _proposer.CannotCallBackAsync(other, own.Id)));
+        return [.. others.Where((_, i) => misses[i])];
+    }
+
+    /// <inheritdoc/>
+    public async Task<VoterInfo> ProbeAsync(Guid voter)
+    {
+        VoterId? other = NewestKnown?.Voters.All.FirstOrDefault(member => member.Id == voter);
+        VoterInfo? info = other is null ? null : await _proposer.DescribeAsync(_proposer.AddressOf(other), Guid.Empty);
+        return info ?? throw new MetadataUnavailableException("that voter does not answer");
     }
 
     /// <inheritdoc/>

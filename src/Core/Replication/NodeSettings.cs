@@ -118,6 +118,9 @@ public sealed record NodeSettings
     /// <summary>Returns the voters that this node sees. Thread-safe.</summary>
     public Func<VoterReport> Voters { get; init; } = static () => VoterReport.None;
 
+    /// <summary>Returns why the voter of this node has not counted since its start, or null. Thread-safe.</summary>
+    public Func<string?> VoterProblem { get; init; } = static () => null;
+
     /// <summary>Returns the nodes that are down. Thread-safe.</summary>
     public Func<IReadOnlyList<DownNode>> Down { get; init; } = static () => [];
 

@@ -5,7 +5,7 @@ using Orleans.Statistics;
 
 namespace Diststore.Grains.Hosting;
 
-/// <summary>Reduces the background work of Orleans in an idle silo (docs/performance.md).</summary>
+/// <summary>Reduces the background work of Orleans in an idle silo (bench/idle.sh).</summary>
 internal static class OrleansIdleTuning
 {
     /// <summary>

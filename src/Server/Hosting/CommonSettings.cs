@@ -94,8 +94,7 @@ public abstract record CommonSettings
     {
         get
         {
-            bool isWildcard = Address.Equals(IPAddress.Any) || Address.Equals(IPAddress.IPv6Any);
-            bool isUnknown = Redis.AnnouncedAddress is null && (isWildcard || !RedisAddress.Equals(Address));
+            bool isUnknown = Redis.AnnouncedAddress is null && (IsWildcard(Address) || !RedisAddress.Equals(Address));
             if (Redis.Port == 0 || isUnknown)
             {
                 return null;
@@ -141,11 +140,23 @@ public abstract record CommonSettings
         }
     }
 
+    /// <summary>Returns the addresses of a port for clients: the given one, and 127.0.0.1 if that is set.</summary>
+    public IReadOnlyList<IPAddress> WithLoopback(IPAddress address)
+    {
+        bool includesLoopback = IsWildcard(address) || address.Equals(IPAddress.Loopback);
+        return Node.ListenOnLoopback && !includesLoopback ? [address, IPAddress.Loopback] : [address];
+    }
+
     /// <summary>Copies the settings that the HTTP API needs into <paramref name="http"/>.</summary>
     public void ApplyTo(ServerOptions http)
     {
         http.Name = Node.Name;
         http.AllowedHosts = ServerOptions.HostsOf(Address, Node.Name, Http.AllowedHosts);
+        if (Node.ListenOnLoopback)
+        {
+            http.AllowedHosts = [.. http.AllowedHosts, ServerOptions.Localhost];
+        }
+
         http.Tokens = Security.Tokens ?? [];
         http.TokensFile = TokensFile;
         http.AuditsWrites = Security.AuditWrites;
@@ -160,12 +171,12 @@ public abstract record CommonSettings
     {
         if (Http.Enabled)
         {
-            builder.ListenOn(Address, Http.Port);
+            builder.ListenOn(WithLoopback(Address), Http.Port);
         }
 
         if (Certificate is not null)
         {
-            builder.ListenOn(Address, Https.Port, Certificate);
+            builder.ListenOn(WithLoopback(Address), Https.Port, Certificate);
         }
     }
 
@@ -174,14 +185,17 @@ public abstract record CommonSettings
     {
         foreach ((_, int port) in RedisPorts)
         {
-            var redisPort = new RedisPort(
-                new IPEndPoint(RedisAddress, port),
-                ReadsCopies: port == Redis.CopiesPort,
-                Certificate,
-                RequiresTls: !Http.Enabled,
-                RedisUrl
-            );
-            builder.ListenForRedis(redisPort, store, Redis.AllowFlush);
+            foreach (IPAddress address in WithLoopback(RedisAddress))
+            {
+                var redisPort = new RedisPort(
+                    new IPEndPoint(address, port),
+                    ReadsCopies: port == Redis.CopiesPort,
+                    Certificate,
+                    RequiresTls: !Http.Enabled,
+                    RedisUrl
+                );
+                builder.ListenForRedis(redisPort, store, Redis.AllowFlush);
+            }
         }
     }
 
@@ -275,6 +289,9 @@ public abstract record CommonSettings
             yield return "Security:Tokens takes bearer tokens without spaces, separated by commas";
         }
     }
+
+    private static bool IsWildcard(IPAddress address) =>
+        address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any);
 
     private static bool IsHostAndPort(string text) =>
         Uri.TryCreate($"redis://{text}", UriKind.Absolute, out Uri? url)

@@ -122,15 +122,25 @@ public static class DiststoreHttp
     /// </summary>
     public static WebApplicationBuilder ListenOn(
         this WebApplicationBuilder builder,
-        IPAddress address,
+        IReadOnlyList<IPAddress> addresses,
         int port,
         CertificateFiles? certificates = null
     )
     {
-        builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(address, port, ConfigureListener));
+        builder.WebHost.ConfigureKestrel(kestrel =>
+        {
+            // The addresses share the limit of HTTP/2 connections, and the metrics of the certificate.
+            HttpsConnections? https = certificates is null
+                ? null
+                : CreateHttps(kestrel.ApplicationServices, certificates);
+            foreach (IPAddress address in addresses)
+            {
+                kestrel.Listen(address, port, listen => ConfigureListener(listen, https));
+            }
+        });
         return builder;
 
-        void ConfigureListener(ListenOptions listen)
+        static void ConfigureListener(ListenOptions listen, HttpsConnections? https)
         {
             listen.Protocols = HttpProtocols.Http1;
             listen.UseLimits();
@@ -138,10 +148,7 @@ public static class DiststoreHttp
             // TLS comes after UseLimits, which counts the connection and moves it to the HttpScheduler. So the
             // connection limit also covers connections in their handshake, and the slow handshake does not occupy the
             // thread pool.
-            if (certificates is not null)
-            {
-                UseTls(listen, certificates);
-            }
+            https?.AddTo(listen, Options(listen.ApplicationServices).TlsHandshakeTimeout);
         }
     }
 
@@ -200,9 +207,8 @@ public static class DiststoreHttp
         }
     }
 
-    private static void UseTls(ListenOptions listen, CertificateFiles certificates)
+    private static HttpsConnections CreateHttps(IServiceProvider services, CertificateFiles certificates)
     {
-        IServiceProvider services = listen.ApplicationServices;
         ServerOptions options = Options(services);
         services.GetRequiredService<FileWatcher>().Add(certificates);
         certificates.Observe(services.GetRequiredService<IMeterFactory>(), options.Name);
@@ -213,8 +219,7 @@ public static class DiststoreHttp
         int maxHttp2Connections = Math.Max(1, options.MaxConnections / Http2Requests.MaxConcurrentRequests);
         var refusals = services.GetRequiredService<TlsRefusals>();
         var scheduler = services.GetRequiredService<HttpScheduler>();
-        var https = new HttpsConnections(certificates, maxHttp2Connections, scheduler, Time(services), refusals);
-        https.AddTo(listen, options.TlsHandshakeTimeout);
+        return new HttpsConnections(certificates, maxHttp2Connections, scheduler, Time(services), refusals);
     }
 
     private static void UseAuthorizationIfTokensAreSet(WebApplication app)

@@ -131,6 +131,7 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
         NodeSettings nodeSettings = settings.ToNodeSettings() with
         {
             Voters = () => clustering.Voters,
+            VoterProblem = () => clustering.VoterProblem,
             Down = () => clustering.Roster.Down,
         };
         silo.AddDiststoreGrains(nodeSettings, (int)settings.Limits.MaxValueBytes.Bytes);

@@ -16,17 +16,17 @@ internal static class PortCheck
     {
         if (settings.Http.Enabled)
         {
-            CheckPort(settings, "Http:Port", settings.Http.Port, SocketType.Stream);
+            CheckClientPort(settings, "Http:Port", settings.Http.Port, settings.Address);
         }
 
         if (settings.Certificate is not null)
         {
-            CheckPort(settings, "Https:Port", settings.Https.Port, SocketType.Stream);
+            CheckClientPort(settings, "Https:Port", settings.Https.Port, settings.Address);
         }
 
         foreach ((string name, int port) in settings.RedisPorts)
         {
-            CheckPort(settings, name, port, SocketType.Stream, settings.RedisAddress);
+            CheckClientPort(settings, name, port, settings.RedisAddress);
         }
 
         CheckPort(settings, "Silo:Port", settings.Silo.Port, SocketType.Stream);
@@ -40,6 +40,14 @@ internal static class PortCheck
         if (settings.Group is { } group)
         {
             CheckMulticastGroup(settings, group);
+        }
+    }
+
+    private static void CheckClientPort(SiloSettings settings, string settingName, int port, IPAddress ownAddress)
+    {
+        foreach (IPAddress address in settings.WithLoopback(ownAddress))
+        {
+            CheckPort(settings, settingName, port, SocketType.Stream, address);
         }
     }
 

@@ -19,6 +19,9 @@ internal abstract class Clustering(MetadataClient metadata, Func<string?>? voter
     /// </summary>
     public virtual VoterReport Voters => VoterReport.None;
 
+    /// <summary>The reason why this process' voter has not counted since its start, or null. Thread-safe.</summary>
+    public virtual string? VoterProblem => null;
+
     /// <summary>The nodes that are down, and the names of the voters.</summary>
     public Roster Roster { get; } = new(voterAddress);
 

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Diststore.Core.Model;
@@ -27,6 +28,8 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         DiststoreGrainsExtensions.AliveReportPeriod + TimeSpan.FromSeconds(2);
 
     public override VoterReport Voters => Roster.WithNames(voter.Report);
+
+    public override string? VoterProblem => voter.NotCountedReason;
 
     /// <summary>Starts the voter of this process.</summary>
     /// <exception cref="ConfigurationException">The voter's port or folder cannot be used.</exception>
@@ -70,6 +73,11 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     public override async Task JoinAsync(Guid storeId, Action<string> onWaiting, CancellationToken stop)
     {
         await voter.JoinAsync(onWaiting, stop);
+        await FormerIncarnations.DeclareDeadAsync(
+            voter.Metadata,
+            settings.Node.Name,
+            new IPEndPoint(settings.Address, settings.Silo.Port)
+        );
         string file = Path.Combine(settings.VoterPath, FirstViewFileName);
         if (!File.Exists(file))
         {

@@ -8,6 +8,35 @@ namespace Diststore.Silo.Voters;
 /// <summary>Checks the host names in <c>Cluster:Join</c>.</summary>
 internal static class HostNames
 {
+    private static readonly TimeSpan LookUpTimeout = TimeSpan.FromSeconds(1);
+
+    /// <summary>Returns a clause for each host name that says what it resolves to. Leaves out IP addresses.</summary>
+    public static Task<string[]> DescribeAsync(IEnumerable<string> hostsWithPorts)
+    {
+        IEnumerable<string> names = hostsWithPorts
+            .Select(HostOf)
+            .Where(static host => !IPAddress.TryParse(host, out _));
+        return Task.WhenAll(names.Distinct().Select(DescribeNameAsync));
+
+        static async Task<string> DescribeNameAsync(string name)
+        {
+            try
+            {
+                IPAddress[] found = await ResolveAsync(name).WaitAsync(LookUpTimeout);
+                IEnumerable<string> addresses = found
+                    .Select(static address => $"{address}")
+                    .Order(StringComparer.Ordinal);
+                return found.Length == 0
+                    ? $"{name} does not resolve"
+                    : $"{name} resolves to {string.Join(", ", addresses)}";
+            }
+            catch (TimeoutException)
+            {
+                return $"{name} does not resolve in time";
+            }
+        }
+    }
+
     /// <summary>
     /// Refuses a host name that resolves both to this machine and to others, as the name of a Kubernetes service does.
     /// Otherwise the nodes on all these machines would take themselves for the same voter.
@@ -22,8 +51,7 @@ internal static class HostNames
                 .SelectMany(static adapter => adapter.GetIPProperties().UnicastAddresses)
                 .Select(static unicast => unicast.Address),
         ];
-        IEnumerable<string> hosts = hostsWithPorts.Select(static entry => entry[..entry.LastIndexOf(':')]);
-        await Task.WhenAll(hosts.Select(CheckHostAsync));
+        await Task.WhenAll(hostsWithPorts.Select(HostOf).Select(CheckHostAsync));
 
         async Task CheckHostAsync(string host)
         {
@@ -39,6 +67,8 @@ internal static class HostNames
 
         bool IsLocal(IPAddress address) => IPAddress.IsLoopback(address) || ownAddresses.Contains(address);
     }
+
+    private static string HostOf(string hostWithPort) => hostWithPort[..hostWithPort.LastIndexOf(':')];
 
     private static async Task<IPAddress[]> ResolveAsync(string host)
     {

@@ -7,6 +7,8 @@ internal sealed class LocalVoter(Voter voter, TaskScheduler scheduler) : IVoter
 {
     public Task<VoterInfo> DescribeAsync(Guid asking) => RunAsync(v => v.DescribeAsync(asking));
 
+    public Task<VoterInfo> ProbeAsync(Guid id) => RunAsync(v => v.ProbeAsync(id));
+
     public Task<VoterReply> ReadAcceptedAsync(Guid id) => RunAsync(v => v.ReadAcceptedAsync(id));
 
     public Task<VoterReply> PrepareAsync(Guid id, Ballot ballot) => RunAsync(v => v.PrepareAsync(id, ballot));

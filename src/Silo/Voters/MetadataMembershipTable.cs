@@ -70,6 +70,25 @@ public sealed class MetadataMembershipTable(
         return wasDown;
     }
 
+    /// <summary>Declares a silo dead that has ended without leaving. Does nothing if it is dead already.</summary>
+    public Task DeclareDeadAsync(SiloAddress silo) =>
+        EditAsync(document =>
+        {
+            string address = silo.ToParsableString();
+            MembershipRow? row = document.Rows.FirstOrDefault(row => row.Silo == address);
+            if (row is null || row.Status == SiloStatus.Dead)
+            {
+                return null;
+            }
+
+            SuspectVote[] votes = [.. row.Votes, new SuspectVote(address, DateTime.UtcNow)];
+            MembershipRow dead = row with { Status = SiloStatus.Dead, HasFailed = true, Votes = votes };
+            return new MembershipDocument(
+                document.Version + 1,
+                [.. document.Rows.Select(other => other == row ? dead : other)]
+            );
+        });
+
     /// <inheritdoc/>
     public async Task<MembershipTableData> ReadRow(SiloAddress key) =>
         await ReadAsync(row => row.Silo == key.ToParsableString());

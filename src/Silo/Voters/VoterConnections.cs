@@ -158,6 +158,8 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     {
         public Task<VoterInfo> DescribeAsync(Guid asking) => CallAsync<VoterInfo>("describe", new VoterCall(asking));
 
+        public Task<VoterInfo> ProbeAsync(Guid voter) => CallAsync<VoterInfo>("probe", new VoterCall(voter));
+
         public Task<VoterReply> ReadAcceptedAsync(Guid voter) => CallAsync<VoterReply>("read", new VoterCall(voter));
 
         public Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot) =>

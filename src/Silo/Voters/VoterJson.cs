@@ -21,7 +21,9 @@ namespace Diststore.Silo.Voters;
 internal sealed partial class VoterJson : JsonSerializerContext;
 
 /// <summary>The arguments of a call to a voter. Each method of <see cref="IVoter"/> uses some of them.</summary>
-/// <param name="Voter">The id of the voter that is asked. For <c>describe</c>, the id of the voter that asks.</param>
+/// <param name="Voter">
+/// The id of the voter that is asked. For <c>describe</c> and <c>probe</c>, the id of the voter that asks.
+/// </param>
 /// <param name="Ballot">The ballot of <c>prepare</c> and <c>accept</c>.</param>
 /// <param name="Value">The cluster metadata to accept.</param>
 /// <param name="Change">The change of the cluster metadata that the voter should propose.</param>

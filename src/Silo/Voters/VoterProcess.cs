@@ -52,7 +52,9 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     private readonly Voter _voter;
     private readonly string _address; // where this process listens for other voters
     private readonly ILogger<VoterProcess> _logger;
+    private readonly string[] _listed; // the addresses in the settings
     private Task _slotCheck = Task.CompletedTask;
+    private volatile string? _notCountedReason = "the voter does not count yet";
 
     private VoterProcess(
         VoterOptions options,
@@ -64,6 +66,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     {
         _folder = folder;
         _address = $"{options.Endpoint}";
+        _listed = [.. options.Join];
         _logger = loggers.CreateLogger<VoterProcess>();
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
             new WebApplicationOptions { ApplicationName = "Diststore.Voters" }
@@ -81,7 +84,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         _otherVoters = new VoterConnections(_httpServer.Services, options.Endpoint.Address, identity);
         var voterContext = new VoterContext(
             _address,
-            [.. options.Join],
+            _listed,
             this,
             folder,
             TimeProvider.System,
@@ -99,6 +102,9 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
 
     /// <summary>The voters that this process sees; empty if this process is not a voter. Thread-safe.</summary>
     public VoterReport Report => _voter.Report;
+
+    /// <summary>The reason why this voter has not counted since its start, or null. Thread-safe.</summary>
+    public string? NotCountedReason => _notCountedReason;
 
     /// <summary>Starts to answer other voters.</summary>
     /// <exception cref="ConfigurationException">The folder or the port cannot be used.</exception>
@@ -192,6 +198,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         using var timer = new PeriodicTimer(SlotCheckPeriod);
         try
         {
+            await WaitUntilCountedAsync();
             while (await timer.WaitForNextTickAsync(_stop.Token))
             {
                 await UpdateSlotAsync();
@@ -201,6 +208,36 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         {
             // The process is stopping.
         }
+    }
+
+    private async Task WaitUntilCountedAsync()
+    {
+        var logFilter = new RetryLog();
+        while (true)
+        {
+            VoterId[] others = await _scheduledVoter.RunAsync(static voter => voter.FindVotersThatMissThisOneAsync());
+            if (others.Length == 0)
+            {
+                _notCountedReason = null;
+                return;
+            }
+
+            string addresses = string.Join(", ", others.Select(static voter => voter.Address));
+            string reason = await AddHostNamesAsync($"the voter does not count yet: {addresses} cannot reach it");
+            _notCountedReason = reason;
+            if (logFilter.OnFailure(reason))
+            {
+                LogWaiting(reason);
+            }
+
+            await Task.Delay(JoinRetryPeriod, _stop.Token);
+        }
+    }
+
+    private async Task<string> AddHostNamesAsync(string problem)
+    {
+        string[] names = await HostNames.DescribeAsync(_listed);
+        return string.Join("; ", [problem, .. names]);
     }
 
     // Reads the cluster metadata. If this process has a slot, stores the voter's present id and address in the slot.
@@ -218,7 +255,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
             IReadOnlyList<string> addressesRequiringKey = _otherVoters.AddressesRequiringKey;
             if (addressesRequiringKey.Count == 0)
             {
-                return exception.Message;
+                return await AddHostNamesAsync(exception.Message);
             }
 
             return $"{string.Join(", ", addressesRequiringKey)} closed the connection. "

@@ -86,6 +86,7 @@ internal static class VoterServer
         path switch
         {
             "/describe" => await voter.DescribeAsync(call.Voter),
+            "/probe" => await voter.ProbeAsync(call.Voter),
             "/read" => await voter.ReadAcceptedAsync(call.Voter),
             "/prepare" => await voter.PrepareAsync(call.Voter, call.Ballot),
             "/accept" when call is { Value: { } value, Counts: { } counts } => await voter.AcceptAsync(

@@ -66,7 +66,7 @@ public sealed class TestServer : IAsyncDisposable
         builder.Services.AddSingleton<IClusterStats>(static services => new FakeStats(
             services.GetRequiredService<IRequestStats>()
         ));
-        builder.ListenOn(IPAddress.Loopback, 0, certificates);
+        builder.ListenOn([IPAddress.Loopback], 0, certificates);
         var store = new FakeStore();
         builder
             .Services.AddSingleton<IClusterEvents>(store)

@@ -59,6 +59,27 @@ public sealed class VoterAddressTests
     }
 
     [Fact]
+    public async Task A_voter_does_not_count_while_its_name_leads_the_others_elsewhere()
+    {
+        await using VoterGroup voters = await VoterGroup.StartAsync(host: "localhost");
+        await voters.StopAsync(0);
+        voters.Address = "127.0.0.2";
+        await voters.StartAsync(0);
+        await Eventually.TrueAsync("the voter says why it does not count", () =>
+            Task.FromResult(
+                ProblemOf(0).EndsWith("cannot reach it; localhost resolves to 127.0.0.1", StringComparison.Ordinal)
+            )
+        );
+
+        await voters.StopAsync(0);
+        voters.Address = "127.0.0.1";
+        await voters.StartAsync(0);
+        await Eventually.TrueAsync("the voter counts", () => Task.FromResult(ProblemOf(0) == ""));
+
+        string ProblemOf(int number) => voters.ClusteringOf(number).VoterProblem ?? "";
+    }
+
+    [Fact]
     public async Task A_voter_is_not_replaced_by_itself()
     {
         await using VoterGroup voters = await VoterGroup.StartAsync();

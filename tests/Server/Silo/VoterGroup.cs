@@ -48,9 +48,9 @@ internal sealed class VoterGroup : IAsyncDisposable
     public VoterReport ReportOf(int number) => _voters[number]!.Report;
 
     /// <summary>Starts the voters. All of them answer when the task completes.</summary>
-    public static async Task<VoterGroup> StartAsync(bool hasKey = true)
+    public static async Task<VoterGroup> StartAsync(bool hasKey = true, string host = "127.0.0.1")
     {
-        var group = new VoterGroup(hasKey ? Key : null);
+        var group = new VoterGroup(hasKey ? Key : null) { Host = host };
         await Task.WhenAll(Enumerable.Range(0, group._voters.Length).Select(number => group.StartAsync(number)));
         return group;
     }

@@ -147,7 +147,7 @@ public sealed class VoterProcessTests
         await voters.StartAsync(2, joins: false);
         await FailsAsync(
             () => voters.JoinAsync(1, join),
-            $"start the nodes at {join[0]}; these lost their folder or were restored"
+            $"no answer from {join[0]}: if a node is off, start it; these lost their folder or were restored"
         );
         await voters.StartAsync(1, joins: false);
         await Assert.ThrowsAsync<MetadataUnavailableException>(voters.Register(1).GetAsync);

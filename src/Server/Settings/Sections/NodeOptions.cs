@@ -10,6 +10,9 @@ public sealed record NodeOptions
     /// <value>the IPv4 address of this machine that other nodes can reach</value>
     public string Address { get; set; } = "127.0.0.1";
 
+    /// <summary>If true, the ports for HTTP and Redis also listen on 127.0.0.1, for kubectl port-forward.</summary>
+    public bool ListenOnLoopback { get; set; }
+
     /// <summary>
     /// The name of this node or gateway, which responses carry. It must be unique in the cluster, and the same after
     /// every restart.
