@@ -1,38 +1,46 @@
-# Builds two images. Run `docker build -f docker/Dockerfile --target silo .` or `--target gateway` in the repository's
-# root. The arguments replace the base images, for example with those of a mirror.
+# Builds one image with diststored, diststore-gateway and diststore. In the repository's root:
+#
+#   docker build -f docker/Dockerfile -t diststore:VERSION .
+#
+# The arguments replace the base images, for example with those of a mirror.
 ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:10.0
 ARG RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0
 
+# Keeps only the project files, so that the restore stays in Docker's cache when other sources change.
+FROM ${SDK_IMAGE} AS projects
+COPY src/ /projects/
+RUN find /projects -type f ! -name '*.csproj' ! -name 'Directory.*' -delete && find /projects -type d -empty -delete
+
 FROM ${SDK_IMAGE} AS build
-# With this label, docker/test.sh removes intermediate images.
-LABEL stage=diststore-build
-WORKDIR /src
+ENV DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1
+WORKDIR /build
 COPY global.json Directory.Build.props Directory.Packages.props .editorconfig ./
+COPY --from=projects /projects/ src/
+# With _IsPublishing, Directory.Build.props turns ReadyToRun on, whose compiler is a package too.
+RUN for project in Cli Gateway Silo; do dotnet restore src/$project -p:_IsPublishing=true || exit; done
 COPY src/ src/
-RUN dotnet publish src/Silo/Diststore.Silo.csproj -c Release -o /app/silo --use-current-runtime --self-contained false --nologo -v quiet \
- && dotnet publish src/Gateway/Diststore.Gateway.csproj -c Release -o /app/gateway --use-current-runtime --self-contained false --nologo -v quiet
+# The programs share one folder. The silo is the last, because it has the newest version of shared assemblies.
+RUN for project in Cli Gateway Silo; do dotnet publish src/$project -c Release -o /programs --no-restore || exit; done \
+ && mv /programs/Diststore.Silo /programs/diststored \
+ && mv /programs/Diststore.Gateway /programs/diststore-gateway \
+ && rm -f /programs/*.xml /programs/web.config
+COPY packaging/notices.sh packaging/libraries.sh packaging/
+COPY packaging/licenses/ packaging/licenses/
+RUN packaging/notices.sh /programs >THIRD-PARTY-NOTICES
 
-FROM ${RUNTIME_IMAGE} AS runtime
-ARG APP_UID=1654
-# The data directory belongs to the user of the programs. A new volume inherits that.
-RUN install -d -o ${APP_UID} -g ${APP_UID} /data
+FROM ${RUNTIME_IMAGE}
+# A new volume inherits the owner of the folder where it is mounted.
+RUN install -d -o 1654 -g 1654 /data /secrets /cluster-key
+COPY --from=build /programs/ /usr/lib/diststore/
+RUN ln -s /usr/lib/diststore/diststored /usr/lib/diststore/diststore-gateway /usr/lib/diststore/diststore /usr/local/bin/
+COPY --from=build /build/THIRD-PARTY-NOTICES /usr/share/doc/diststore/
+COPY LICENSE /usr/share/doc/diststore/
 COPY docker/healthy.sh /usr/local/bin/healthy
-WORKDIR /app
-ENV DOTNET_NOLOGO=1
-USER ${APP_UID}
-
-FROM runtime AS silo
-COPY --from=build /app/silo ./
-VOLUME /data
+COPY docker/make-secrets.sh /usr/local/bin/make-secrets
+USER 1654
 # RocksDB allocates from many threads. More arenas would only retain more free memory.
-ENV Diststore__Data__Path=/data MALLOC_ARENA_MAX=2
-# HTTP, HTTPS, other silos (TCP and UDP), voters, gateways, multicast.
-EXPOSE 8181 8444 11111 11111/udp 12111 30000 4983/udp
-HEALTHCHECK --interval=5s --timeout=3s --start-period=60s --retries=3 CMD ["bash", "/usr/local/bin/healthy", "8181", "8444"]
-ENTRYPOINT ["dotnet", "Diststore.Silo.dll"]
-
-FROM runtime AS gateway
-COPY --from=build /app/gateway ./
-EXPOSE 8080 8443
-HEALTHCHECK --interval=5s --timeout=3s --start-period=60s --retries=3 CMD ["bash", "/usr/local/bin/healthy", "8080", "8443"]
-ENTRYPOINT ["dotnet", "Diststore.Gateway.dll"]
+ENV MALLOC_ARENA_MAX=2
+# A node keeps its data in ./data/NAME. A variable for Data:Path would stop the gateway, which has no such setting.
+WORKDIR /
+HEALTHCHECK --interval=5s --timeout=3s --start-period=60s CMD ["healthy", "8181", "8444"]
+CMD ["diststored"]

@@ -1,114 +1,128 @@
-# Runs three silos and a gateway on one machine:
-#
-#   export DISTSTORE_CLUSTER_KEY=$(head -c 32 /dev/urandom | base64)   # keep it for the next start
-#   docker compose -f docker/compose.yaml up --build
-#   curl -d key=greeting -d value=hello http://127.0.0.1:8080/
-#   curl http://127.0.0.1:8080/get/greeting
+# Runs three nodes and a gateway on one machine. README.md in this folder is the guide.
+name: diststore
 
-x-build: &build
-  context: ..
-  dockerfile: docker/Dockerfile
-  # Package restore needs the host's network.
-  network: host
-  args:
-    SDK_IMAGE: ${SDK_IMAGE:-mcr.microsoft.com/dotnet/sdk:10.0}
-    RUNTIME_IMAGE: ${RUNTIME_IMAGE:-mcr.microsoft.com/dotnet/aspnet:10.0}
-
-x-cluster: &cluster
-  Diststore__Cluster__Join: 172.30.74.11,172.30.74.12,172.30.74.13
-  Diststore__Cluster__Id: compose
-  # Opens the ports between the containers. In real use, give the gateway what 'diststored --gateway-key gateway' prints.
-  Diststore__Security__ClusterKey: ${DISTSTORE_CLUSTER_KEY:?set it to a secret of your own, such as the output of "head -c 32 /dev/urandom | base64"}
-
-x-locked: &locked
+x-container: &container
+  image: ${DISTSTORE_IMAGE:-diststore:0.3.0}
+  # The service "secrets" builds the image.
+  pull_policy: never
+  init: true
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  tmpfs: ["/tmp"]
+  tmpfs: [/tmp]
+
+x-cluster: &cluster
+  Diststore__Cluster__Id: compose
+  Diststore__Cluster__Join: ${DISTSTORE_NETWORK:-172.30.74}.11,${DISTSTORE_NETWORK:-172.30.74}.12,${DISTSTORE_NETWORK:-172.30.74}.13
+  Diststore__Security__TokensFile: /secrets/tokens
+
+x-silo-settings: &silo-settings
+  <<: *cluster
+  Diststore__Data__Path: /data
+  Diststore__Security__ClusterKeyFile: /cluster-key/key
 
 x-silo: &silo
-  <<: *locked
-  image: diststore-silo:${DISTSTORE_TAG:-latest}
-  build:
-    <<: *build
-    target: silo
+  <<: *container
   restart: unless-stopped
   # A stopping node hands over its roles first, which takes up to 30 s.
   stop_grace_period: 40s
+  depends_on:
+    secrets: { condition: service_completed_successfully }
 
 services:
+  secrets:
+    <<: *container
+    build:
+      context: ..
+      dockerfile: docker/Dockerfile
+      # Package restore needs the host's network.
+      network: host
+      args: [SDK_IMAGE, RUNTIME_IMAGE]
+    command: [make-secrets]
+    healthcheck: { disable: true }
+    network_mode: none
+    volumes: [secrets:/secrets, cluster-key:/cluster-key]
+
   silo-1:
     <<: *silo
-    hostname: silo-1
     environment:
-      <<: *cluster
+      <<: *silo-settings
       Diststore__Node__Name: silo-1
-      Diststore__Node__Address: 172.30.74.11
-    volumes:
-      - silo-1-data:/data
+      Diststore__Node__Address: &silo-1 ${DISTSTORE_NETWORK:-172.30.74}.11
     networks:
-      diststore:
-        ipv4_address: 172.30.74.11
+      default: { ipv4_address: *silo-1 }
+    volumes: [silo-1-data:/data, secrets:/secrets:ro, cluster-key:/cluster-key:ro]
 
   silo-2:
     <<: *silo
-    hostname: silo-2
     environment:
-      <<: *cluster
+      <<: *silo-settings
       Diststore__Node__Name: silo-2
-      Diststore__Node__Address: 172.30.74.12
-    volumes:
-      - silo-2-data:/data
+      Diststore__Node__Address: &silo-2 ${DISTSTORE_NETWORK:-172.30.74}.12
     networks:
-      diststore:
-        ipv4_address: 172.30.74.12
+      default: { ipv4_address: *silo-2 }
+    volumes: [silo-2-data:/data, secrets:/secrets:ro, cluster-key:/cluster-key:ro]
 
   silo-3:
     <<: *silo
-    hostname: silo-3
     environment:
-      <<: *cluster
+      <<: *silo-settings
       Diststore__Node__Name: silo-3
-      Diststore__Node__Address: 172.30.74.13
-    volumes:
-      - silo-3-data:/data
+      Diststore__Node__Address: &silo-3 ${DISTSTORE_NETWORK:-172.30.74}.13
     networks:
-      diststore:
-        ipv4_address: 172.30.74.13
+      default: { ipv4_address: *silo-3 }
+    volumes: [silo-3-data:/data, secrets:/secrets:ro, cluster-key:/cluster-key:ro]
 
+  # Serves all clients. So their address survives the loss of any node, and both connections of a Celery worker reach
+  # one process.
   gateway:
-    <<: *locked
-    image: diststore-gateway:${DISTSTORE_TAG:-latest}
-    build:
-      <<: *build
-      target: gateway
-    hostname: gateway
+    <<: *container
+    command: [diststore-gateway]
     restart: unless-stopped
     environment:
       <<: *cluster
-      Diststore__Node__Address: 172.30.74.20
-    depends_on:
-      silo-1:
-        condition: service_healthy
-      silo-2:
-        condition: service_healthy
-      silo-3:
-        condition: service_healthy
-    # Reachable from this machine only. For a network, set Https:CertificateFile and Security:TokensFile.
-    ports:
-      - "127.0.0.1:${DISTSTORE_PORT:-8080}:8080"
+      Diststore__Node__Name: gateway
+      Diststore__Node__Address: &gateway ${DISTSTORE_NETWORK:-172.30.74}.20
+      Diststore__Redis__Port: 6379
+      Diststore__Redis__AnnouncedAddress: 127.0.0.1:${DISTSTORE_REDIS_PORT:-6379}
+      Diststore__Security__ClusterKeyFile: /secrets/gateway-key
     networks:
-      diststore:
-        ipv4_address: 172.30.74.20
+      default: { ipv4_address: *gateway }
+    ports:
+      - 127.0.0.1:${DISTSTORE_HTTP_PORT:-8080}:8080
+      - 127.0.0.1:${DISTSTORE_REDIS_PORT:-6379}:6379
+    volumes: [secrets:/secrets:ro]
+    healthcheck:
+      test: [CMD, healthy, "8080", "8443"]
+    depends_on:
+      silo-1: { condition: service_healthy }
+      silo-2: { condition: service_healthy }
+      silo-3: { condition: service_healthy }
+
+  # The command line, for "docker compose run". In the host's network it reaches a Redis that listens on loopback only.
+  diststore:
+    <<: *container
+    profiles: [tools]
+    entrypoint: [diststore]
+    environment:
+      DISTSTORE_URL: http://gateway:8080
+      DISTSTORE_TOKEN_FILE: /secrets/token
+    network_mode: host
+    extra_hosts: ["gateway:${DISTSTORE_NETWORK:-172.30.74}.20"]
+    volumes: [secrets:/secrets:ro]
+    healthcheck: { disable: true }
 
 networks:
-  diststore:
-    driver: bridge
+  default:
     ipam:
       config:
-        - subnet: 172.30.74.0/24
+        - subnet: ${DISTSTORE_NETWORK:-172.30.74}.0/24
+          # Other containers that join get these addresses, and so never that of a stopped node.
+          ip_range: ${DISTSTORE_NETWORK:-172.30.74}.128/25
 
 volumes:
+  secrets:
+  cluster-key:
   silo-1-data:
   silo-2-data:
   silo-3-data:

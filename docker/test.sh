@@ -1,73 +1,199 @@
 #!/usr/bin/env bash
-# Builds the images and starts docker/compose.yaml. Writes and reads through the gateway, also after it has killed the
-# primary's container. At the exit it removes everything that it created.
+# Builds the image and tries compose.yaml as the guides say: an import from Redis, "down" and "up" without a variable,
+# tokens, HTTP, the dashboard, and the loss of each node under writes.
 #
 #   [SDK_IMAGE=...] [RUNTIME_IMAGE=...] docker/test.sh
+#   DISTSTORE_IMAGE=IMAGE docker/test.sh                    tries an image that exists
 #
-# Needs a Docker engine, `docker compose` or `docker-compose`, and curl. No other instance of the same file may run.
+# It has its own Compose project, and removes its containers and volumes at the exit. If the default ports or the subnet
+# are taken, set the variables of README.md. Needs a Docker engine and Compose 2 or later. Installs curl and Redis.
 set -euo pipefail
-folder=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-export DISTSTORE_CLUSTER_KEY="the key of a trial $$"
-export DISTSTORE_TAG="test-$$" DISTSTORE_PORT=${DISTSTORE_PORT:-18088}
-if docker compose version >/dev/null 2>&1; then compose=(docker compose); else compose=(docker-compose); fi
-compose+=(-f "$folder/compose.yaml" -p "diststore-test-$$")
-gateway=http://127.0.0.1:$DISTSTORE_PORT
-keys=50
+cd "$(dirname "${BASH_SOURCE[0]}")"
+project=diststore-test-$$
+http_port=${DISTSTORE_HTTP_PORT:-8080} redis_port=${DISTSTORE_REDIS_PORT:-6379} other_redis_port=16380
+gateway=http://127.0.0.1:$http_port
+token='' source_pid='' writer_pid=''
 
-clean_up() {
-  local status=$?
-  trap - EXIT
-  ((status == 0)) || "${compose[@]}" logs --tail=15 || true
-  "${compose[@]}" down --volumes --remove-orphans --timeout 5 >/dev/null 2>&1 || true
-  docker image rm -f "diststore-silo:$DISTSTORE_TAG" "diststore-gateway:$DISTSTORE_TAG" >/dev/null 2>&1 || true
-  docker image prune -f --filter label=stage=diststore-build >/dev/null 2>&1 || true
-  exit "$status"
+step() { echo "== $* (after $SECONDS s)"; }
+fail() { echo "FAILED: $*" >&2; exit 1; }
+
+# expect PATTERN COMMAND...: fails unless the command succeeds, and its whole output matches the shell pattern.
+expect() {
+  local output
+  output=$("${@:2}") || fail "${*:2}: exit code $?, after '$output'"
+  # shellcheck disable=SC2053
+  [[ $output == $1 ]] || fail "${*:2}: expected '$1', but got '${output:0:500}'"
 }
-trap clean_up EXIT
-trap 'exit 130' INT TERM
 
-step() { echo "== $*"; }
-
-# until_ok SECONDS DESCRIPTION COMMAND...: repeats a command until it succeeds.
-until_ok() {
-  local deadline=$((SECONDS + $1)) what=$2
-  shift 2
-  until "$@"; do
-    ((SECONDS < deadline)) || { echo "timed out: $what" >&2; exit 1; }
+# await PATTERN COMMAND...: repeats a command until its output matches, for at most a minute.
+await() {
+  local deadline=$((SECONDS + 60))
+  until (expect "$@") 2>/dev/null; do
+    if ((SECONDS > deadline)); then expect "$@"; return; fi
     sleep 0.3
   done
 }
 
-post() { [[ $(curl -s -o /dev/null -w '%{http_code}' -d "key=$1" -d "value=value of $1" "$gateway/") == 200 ]]; }
-holds() { [[ $(curl -fs "$gateway/get/$1") == "value of $1" ]]; }
-primary() { curl -fs "$gateway/v1/cluster" | grep -o '"primary":"[^"]*"' | cut -d'"' -f4; }
+compose() { timeout --foreground 20m "${compose_program[@]}" --project-name "$project" "$@"; }
+quietly() { compose "$@" >"$scratch/compose.log" 2>&1 || fail "compose $*: $(tail -n 30 "$scratch/compose.log")"; }
+diststore() { compose --progress quiet run --rm -T diststore "$@"; }
+http() { curl -fsS -m 10 -H "Authorization: Bearer $token" "$gateway$1" "${@:2}"; }
+status() { curl -sS -m 10 -o /dev/null -w '%{http_code}' "$gateway$1" "${@:2}"; }
+anonymous() { timeout 10 redis-cli -p "$redis_port" "$@"; }
+redis() { REDISCLI_AUTH=$token anonymous "$@"; }
+primary() { http /v1/cluster | grep -o '"primary":"[^"]*"' | cut -d'"' -f4; }
+print_token() { compose exec -T gateway cat /secrets/token; }
+print_keys() { compose exec -T silo-1 sha256sum /cluster-key/key /secrets/gateway-key; }
+published() { compose ps --quiet | xargs -n 1 docker port | sort; }
+await_health() { expect 'OK*' diststore check --nodes 3 --wait 2m; }
 
-step "building"
-"${compose[@]}" build >"/tmp/diststore-build-$$.log" 2>&1 || { tail -30 "/tmp/diststore-build-$$.log"; exit 1; }
-rm -f "/tmp/diststore-build-$$.log"
+clean_up() {
+  local code=$?
+  set +e # each removal runs, even if an earlier one fails
+  [[ -z $writer_pid ]] || kill "$writer_pid"
+  [[ -z $source_pid ]] || kill "$source_pid"
+  ((code == 0)) || compose logs --tail=15
+  compose --progress quiet down --volumes --remove-orphans --timeout 1 || code=1
+  rm -r "$scratch"
+  ((code != 0)) || echo "docker: passed in $SECONDS s"
+  exit "$code"
+}
 
-step "starting three silos and the gateway"
-"${compose[@]}" up -d
-until_ok 120 "the gateway is ready" curl -fso /dev/null "$gateway/health/ready"
+prepare() {
+  docker info >/dev/null || fail "no Docker engine answers. Start one, or run .ci/with-docker docker/test.sh."
+  compose_program=(docker compose)
+  docker compose version >/dev/null 2>&1 || compose_program=(docker-compose)
+  compose config --quiet || fail "Compose cannot read compose.yaml. Install version 2 or later."
+  if ! hash curl redis-cli redis-check-rdb 2>/dev/null; then
+    timeout 1m apt-get update -qq
+    DEBIAN_FRONTEND=noninteractive timeout 5m apt-get install -y -qq --no-install-recommends curl redis-tools
+  fi
 
-step "posting $keys keys through the gateway and reading them back"
-for ((i = 1; i <= keys; i++)); do until_ok 30 "POST key-$i" post "key-$i"; done
-for ((i = 1; i <= keys; i++)); do until_ok 10 "GET key-$i" holds "key-$i"; done
-[[ $(curl -s -o /dev/null -w '%{http_code}' "$gateway/get/missing") == 404 ]]
+  local version
+  version=$(sed -nE 's|.*<VersionPrefix>(.*)</VersionPrefix>.*|\1|p' ../Directory.Build.props)
+  grep -qF "diststore:$version}" compose.yaml || fail "compose.yaml must name the image diststore:$version."
+}
 
-killed=$(primary)
-step "killing the container of $killed, the primary"
-SECONDS=0
-"${compose[@]}" kill "$killed" >/dev/null 2>&1
-until_ok 30 "POST after the kill" post after-the-kill
-echo "writes go on after $SECONDS s, primary is $(primary)"
-for ((i = 1; i <= keys; i++)); do until_ok 10 "GET key-$i" holds "key-$i"; done
-until_ok 10 "GET after-the-kill" holds after-the-kill
-[[ $(primary) != "$killed" ]]
+# Redis is one program with several names. The package redis-server would add a service that takes the port.
+start_source() {
+  (exec -a redis-server redis-check-rdb --bind 127.0.0.1 --port "$redis_port" --save '' --logfile "$scratch/redis.log") &
+  source_pid=$!
+  await "*process_id:${source_pid}[!0-9]*" anonymous INFO server
+}
 
-step "starting $killed again"
-"${compose[@]}" start "$killed" >/dev/null 2>&1
-until_ok 60 "$killed is back" bash -c "curl -fs '$gateway/v1/cluster' | grep -q '\"name\":\"$killed\",\"role\":\"[a-z]*\",\"reachable\":true'"
-curl -fs "$gateway/v1/cluster"
-echo
-echo "docker: passed"
+# The commands of the main README. Nothing waits after "up", because a user's next command must work at once.
+check_import() {
+  step "starting beside a Redis, and importing from it"
+  start_source
+  expect 2 anonymous -n 1 RPUSH moved first second
+  DISTSTORE_REDIS_PORT=$other_redis_port quietly up --wait
+  token=$(print_token)
+  expect '1*' diststore import "redis://127.0.0.1:$redis_port" --to redis://gateway --to-password-file /secrets/token
+  expect $'first\nsecond' redis -p "$other_redis_port" -n 1 LRANGE moved 0 -1
+  kill "$source_pid"
+  wait "$source_pid"
+  source_pid=''
+}
+
+check_down_and_up() {
+  step "down and up"
+  local keys
+  keys=$(print_keys)
+  quietly down
+  quietly up --wait
+  expect "$token" print_token
+  expect "$keys" print_keys
+  expect $'first\nsecond' redis -n 1 LRANGE moved 0 -1
+  await_health
+}
+
+check_clients() {
+  step "HTTP, Redis and the command line"
+  expect OK redis SET greeting hello
+  expect hello http /get/greeting
+  expect '*' http /v1/kv/answer -X PUT -d 42
+  expect 42 redis GET answer
+  expect hello diststore get greeting
+  expect 404 status /get/missing -H "Authorization: Bearer $token"
+  expect $'127.0.0.1\n'"$redis_port" redis SENTINEL GET-MASTER-ADDR-BY-NAME mymaster
+}
+
+check_refusals() {
+  step "only loopback, and only with the token"
+  expect "6379/tcp -> 127.0.0.1:$redis_port"$'\n'"8080/tcp -> 127.0.0.1:$http_port" published
+  expect 401 status /v1/cluster
+  expect 401 status /v1/kv/greeting -X PUT -d stranger
+  expect 401 status /v1/kv/greeting -H "Authorization: Bearer wrong$token"
+  expect 'NOAUTH*' anonymous SET greeting stranger
+  expect 'WRONGPASS*' anonymous AUTH "wrong$token"
+  expect 401 compose exec -T gateway bash -c \
+    'exec 3<>/dev/tcp/silo-1/8181 && printf "GET /v1/cluster HTTP/1.0\r\n\r\n" >&3 && head -n 1 <&3 | cut -d" " -f2'
+  expect '' compose exec -T gateway ls -A /cluster-key
+}
+
+# The page needs no token. It then sends these requests with the token, and with a browser's headers.
+check_dashboard() {
+  step "the dashboard"
+  local browser=(-H "Origin: $gateway" -H 'Sec-Fetch-Site: same-origin')
+  expect '*app.js*' curl -fsS -m 10 "$gateway/ui/"
+  expect 200 status /ui/app.js
+  expect '*"role":"admin"*' http /v1/access "${browser[@]}"
+  expect '*"primary":"silo-*' http /v1/cluster "${browser[@]}"
+  await '*silo-3*' http /v1/activity "${browser[@]}"
+}
+
+# Appends numbers to a list, and prints those that were acknowledged. Other writes may or may not take effect.
+append_numbers() {
+  local number
+  for ((number = 1; number <= 100000; number++)); do
+    if [[ $(redis RPUSH "$1" "$number" 2>&1) =~ ^[0-9]+$ ]]; then echo "$number"; fi
+  done
+}
+
+acknowledged() { wc -l <"$scratch/acknowledged"; }
+has_acknowledged() { (($(acknowledged) >= $1)); }
+await_writes() { await '' has_acknowledged $(($(acknowledged) + 20)); }
+lost_from() { comm -23 <(sort "$scratch/acknowledged") <(redis LRANGE "$1" 0 -1 | sort); }
+
+check_loss_of() {
+  step "killing $1 under writes; the primary is $(primary)"
+  : >"$scratch/acknowledged"
+  append_numbers "numbers:$1" >>"$scratch/acknowledged" &
+  writer_pid=$!
+  await_writes
+  quietly kill "$1"
+  local killed_at=$SECONDS
+  await_writes
+  kill "$writer_pid"
+  wait "$writer_pid" || (($? == 143))
+  writer_pid=''
+  echo "writes went on within $((SECONDS - killed_at)) s; $(acknowledged) were acknowledged"
+
+  expect '' lost_from "numbers:$1"
+  await hello http /get/greeting
+  await "silo-[!${1#silo-}]" primary
+  quietly up --wait
+  await_health
+}
+
+prepare
+scratch=$(mktemp -d)
+trap clean_up EXIT
+trap 'exit 130' INT TERM
+
+if [[ -z ${DISTSTORE_IMAGE:-} ]]; then
+  step "building"
+  quietly build
+fi
+
+check_import
+check_down_and_up
+check_clients
+check_refusals
+check_dashboard
+
+first=$(primary)
+check_loss_of "$first"
+for silo in silo-1 silo-2 silo-3; do
+  [[ $silo == "$first" ]] || check_loss_of "$silo"
+done
