@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
-# Builds the Debian package artifacts/diststore_VERSION_ARCHITECTURE.deb and, beside it, its bill of materials in
-# CycloneDX format: diststore_VERSION_ARCHITECTURE.cdx.json.
+# Builds three files in artifacts/, and prints the path of the first:
+#
+#   diststore_VERSION_ARCHITECTURE.deb             the Debian package
+#   diststore_VERSION_ARCHITECTURE.linux.tar.gz    the same programs for Linux with glibc 2.34, libstdc++ and OpenSSL
+#   diststore_VERSION_ARCHITECTURE.cdx.json        the bill of materials of both, in CycloneDX format
 #
 #   packaging/build.sh [amd64|arm64]        default: this machine's architecture
 #
@@ -67,8 +70,6 @@ for program in diststore diststored diststore-gateway; do
   ln -s "../lib/diststore/$program" "$stage/usr/bin/$program"
 done
 chmod 755 "$lib/createdump"
-install -m 755 "$root/docker/healthy.sh" "$lib/healthy"
-install -m 755 "$here/planned-restart" "$lib/planned-restart"
 
 # The programs print their own help. For another architecture, the script runs a build for this machine.
 declare -A assemblies=([diststore]=Cli/diststore [diststored]=Silo/Diststore.Silo [diststore-gateway]=Gateway/Diststore.Gateway)
@@ -84,8 +85,7 @@ if [[ $arch != "$machine" && -z ${PACKAGE_NO_BUILD:-} ]]; then
   for project in Cli Gateway Silo; do dotnet build "$root/src/$project" -c Release -v quiet --nologo >&2; done
 fi
 
-say "settings, manual pages, notices"
-for name in diststore gateway; do put "etc/diststore/$name.json" <"$here/$name.json"; done
+say "manual pages, notices"
 ask diststore completion bash | put usr/share/bash-completion/completions/diststore
 # shellcheck source=packaging/manual.sh
 . "$root/packaging/manual.sh"
@@ -103,6 +103,16 @@ put "$doc/examples/diststore.json" <"$root/docs/settings.example.json"
 zipped "$doc/CHANGELOG.md.gz" <"$root/CHANGELOG.md"
 filled copyright "COPYRIGHT=$(grep '^Copyright' "$root/LICENSE" | sed 's/ (c)//; s/^Copyright/Copyright:/')" \
   "LICENSE=$(sed -e '1,/^Copyright/d' -e 's/^$/./' -e 's/^/ /' "$root/LICENSE" | sed '1d')" | put "$doc/copyright"
+
+# The archive has what /usr holds so far: bin, lib and share.
+say "archive"
+tar -C "$stage" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" \
+  --transform="s|^usr|diststore-$version|S" -czf "${package%.deb}.linux.tar.gz" usr
+
+say "settings, services"
+install -m 755 "$root/docker/healthy.sh" "$lib/healthy"
+install -m 755 "$here/planned-restart" "$lib/planned-restart"
+for name in diststore gateway; do put "etc/diststore/$name.json" <"$here/$name.json"; done
 maintainer=$(sed -n 's/^Maintainer: //p' "$here/control")
 printf 'diststore (%s) stable; urgency=medium\n\n  * What is new is in CHANGELOG.md.gz.\n\n -- %s  %s\n' \
   "$version" "$maintainer" "$(date -uR -d "@$SOURCE_DATE_EPOCH")" | zipped "$doc/changelog.gz"

@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154,SC2016
 # Sourced by test.sh. Creates test machines: clean Debian roots, each with its own network namespace. test.sh sets
 # $work, a temporary folder, and $base, the root that the machines are copies of. At the exit, everything is stopped and
 # removed.
@@ -8,7 +8,7 @@ machines=()
 
 # The hub connects the machines with a bridge.
 declare -A address=([hub]=192.0.2.1 [a]=192.0.2.11 [b]=192.0.2.12 [c]=192.0.2.13)
-address+=([lone]=192.0.2.14 [booted]=192.0.2.15 [gateway]=192.0.2.16 [ten]=192.0.2.17)
+address+=([lone]=192.0.2.14 [booted]=192.0.2.15 [gateway]=192.0.2.16 [ten]=192.0.2.17 [unpacked]=192.0.2.18)
 
 # running_in NAME: prints the ids of all processes of a machine.
 running_in() {

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Installs the package in clean Debian roots. Tests a single node, its upgrade and its removal. Then it tests a machine
-# that boots systemd, and a cluster of three machines and a gateway: it kills one node, and upgrades all under load. At
-# the exit it removes everything that it created.
+# Runs the archive and installs the package in clean Debian roots. Tests a single node, its upgrade and its removal. Then
+# it tests a machine that boots systemd, and a cluster of three machines and a gateway: it kills one node, and upgrades
+# all under load. At the exit it removes everything that it created.
 #
 #   packaging/test.sh [--small] [PACKAGE]      builds the package unless one is named; --small tests the single node only
 #
-# Needs root, a Debian with a package mirror, and the .NET SDK. PACKAGE_ROOT=FOLDER keeps the clean Debian for the next
-# run.
+# The archive and the bill of materials must be beside the package. Needs root, a Debian with a package mirror, and the
+# .NET SDK. PACKAGE_ROOT=FOLDER keeps the clean Debian for the next run.
+# shellcheck disable=SC2016 # dpkg-query and the inner shells expand their own variables
 set -euo pipefail
 folder=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 small=
@@ -19,7 +20,8 @@ left_out=
 # shellcheck source=packaging/machines.sh
 . "$folder/machines.sh"
 
-need debootstrap:debootstrap ip:iproute2 curl:curl socat:socat lintian:lintian systemd-nspawn:systemd-container jq:jq
+need debootstrap:debootstrap ip:iproute2 curl:curl socat:socat lintian:lintian systemd-nspawn:systemd-container jq:jq \
+  redis-server:redis-server
 if [[ -z $package ]]; then
   step "building the package"
   package=$(DPKG_DEB_COMPRESSOR_TYPE=${DPKG_DEB_COMPRESSOR_TYPE:-gzip} "$folder/build.sh" 2>"$work/build.log")
@@ -44,6 +46,36 @@ DPKG_DEB_COMPRESSOR_TYPE=none dpkg-deb --root-owner-group -b "$work/next" "$work
 rm -rf "$work/next"
 make_base
 make_hub
+
+step "the archive: a user without privileges runs it on a machine without .NET and ICU"
+machine unpacked
+[[ -z $(on unpacked find / -xdev -name libhostfxr.so -o -name 'libicu*') ]] || fail "the clean Debian has .NET or ICU"
+on unpacked tar -xz -C /opt <"${package%.deb}.linux.tar.gz"
+on unpacked useradd --create-home guest
+version=$(dpkg-deb -f "$package" Version)
+beside=(nsenter --net="/run/netns/$id-unpacked")
+as_guest=("${beside[@]}" chroot --userspec=guest:guest "$work/unpacked"
+  /usr/bin/env -i --chdir=/home/guest "PATH=/opt/diststore-$version/bin")
+for program in diststore diststored diststore-gateway; do has "$("${as_guest[@]}" $program --version)" "$version"; done
+"${as_guest[@]}" diststored >"$work/unpacked.log" 2>&1 &
+daemon=$!
+"${beside[@]}" redis-server --bind 127.0.0.1 --port 6390 --save '' --dir "$work" >"$work/redis.log" 2>&1 &
+source=$!
+until_ok 60 "the archive's node" "${as_guest[@]}" diststore check --masters 1 >"$work/check.log" 2>&1
+"${as_guest[@]}" diststore-gateway --Diststore:Redis:Port=6379 >"$work/unpacked-gateway.log" 2>&1 &
+gateway=$!
+until_ok 60 "the archive's gateway" "${beside[@]}" curl -fs -m 10 -o /dev/null http://127.0.0.1:8080/health/ready
+until_ok 10 "a write to Redis" "${beside[@]}" redis-cli -p 6390 SET moved here
+"${as_guest[@]}" diststore import redis://127.0.0.1:6390 --to redis://127.0.0.1
+"${as_guest[@]}" diststore put greeting hello
+has "$("${beside[@]}" curl -fsS -m 10 http://127.0.0.1:8080/v1/kv/greeting)" hello
+"${beside[@]}" curl -fsS -m 10 -o /dev/null -X PUT -d world http://127.0.0.1:8080/v1/kv/name
+has "$("${as_guest[@]}" diststore get name)" world
+has "$("${beside[@]}" redis-cli EVAL "return redis.call('GET', KEYS[1]):upper()" 1 moved)" HERE
+for process in "$source" "$gateway" "$daemon"; do
+  kill -TERM "$process"
+  wait "$process" || fail "a process of the archive's test ended with $?"
+done
 
 step "a single machine: it serves requests after the installation"
 machine lone
@@ -71,7 +103,7 @@ seen() { number=$((number + 1)); on lone diststore put "news/$number" "number $n
 until_ok 20 "diststore watch shows a change" seen
 kill -INT "$watch"
 wait "$watch" || fail "diststore watch ended with $?"
-for program in diststore diststored diststore-gateway; do has "$(on lone $program --version)" "$(dpkg-deb -f "$package" Version)"; done
+for program in diststore diststored diststore-gateway; do has "$(on lone $program --version)" "$version"; done
 [[ $(on lone stat -c '%a %U' /var/lib/diststore /etc/diststore/secrets) == $'700 diststore\n2750 root' ]] || fail "wrong owner or mode of a folder"
 
 step "systemd verifies the units"

@@ -1,0 +1,26 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 1 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  nightly:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    # As in ci.yml. Overlay mounts need the volumes, because the container's root is an overlay itself.
+    container:
+      image: node:22-bookworm
+      options: --privileged --init --volume /tmp --volume /var/lib/docker
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      # Otherwise the script would use the runner's Docker engine, whose loopback this container cannot reach.
+      - run: umount /var/run/docker.sock
+      - run: .ci/nightly
