@@ -1,0 +1,54 @@
+{{/* A StatefulSet's name has at most 52 characters, because Kubernetes appends a hash for a label. */}}
+{{- define "diststore.name" -}}
+{{- ternary .Release.Name (printf "%s-diststore" .Release.Name) (contains "diststore" .Release.Name) | trunc 52 | trimSuffix "-" -}}
+{{- end }}
+
+{{- define "diststore.secret" -}}
+{{- .Values.existingSecret | default (include "diststore.name" .) -}}
+{{- end }}
+
+{{- define "diststore.release" -}}
+app.kubernetes.io/name: diststore
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "diststore.selector" -}}
+{{ include "diststore.release" . }}
+app.kubernetes.io/component: node
+{{- end }}
+
+{{- define "diststore.labels" -}}
+{{ include "diststore.release" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end }}
+
+{{/* The fields that a node's pod and the test's pod have in common. */}}
+{{- define "diststore.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 1654
+  runAsGroup: 1654
+  fsGroup: 1654
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+{{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" }}
+{{- with get $.Values $field }}
+{{ $field }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The same for their containers. */}}
+{{- define "diststore.container" -}}
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end }}

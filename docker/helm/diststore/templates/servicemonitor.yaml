@@ -1,0 +1,27 @@
+{{- if .Values.serviceMonitor.enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "diststore.name" . }}
+  labels:
+    {{- include "diststore.labels" . | nindent 4 }}
+    {{- with .Values.serviceMonitor.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  # Selects the headless Service, which also lists the pods that are not ready.
+  selector:
+    matchLabels: {{- include "diststore.selector" . | nindent 6 }}
+  endpoints:
+    - port: http
+      interval: {{ .Values.serviceMonitor.interval }}
+      authorization:
+        credentials:
+          name: {{ include "diststore.secret" . }}
+          key: metrics-token
+      # The alerts and Grafana's dashboard need the first two labels. A pod's name outlives its address.
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: diststore}
+        - {action: replace, targetLabel: cluster, replacement: "{{ .Release.Namespace }}/{{ include "diststore.name" . }}"}
+        - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+{{- end }}

@@ -1,0 +1,14 @@
+# For a trial on one machine, such as kind or minikube. The data does not survive the loss of that machine.
+onePodPerMachine: false
+storage:
+  size: 1Gi
+resources:
+  requests:
+    cpu: 100m
+    memory: 384Mi
+  limits:
+    memory: 768Mi
+settings:
+  Data:CacheBytes: 32MiB
+  Copies:MaxBytes: 32MiB
+  Limits:MaxBytesInFlight: 64MiB

@@ -1,0 +1,267 @@
+#!/usr/bin/env bash
+# Installs the chart in a new namespace of the current kubectl context, and disturbs it under a job queue. Fails if an
+# acknowledged job is lost. Needs helm, kubectl, curl, and three machines that can run the image; five for "scale".
+#
+#   [IMAGE=REPOSITORY:TAG] docker/helm/test.sh [STEP...]       without steps: all, in this order
+#
+#   test         runs `helm test`, and asks Sentinel for the primary
+#   forward      uses the dashboard and the Redis port through `kubectl port-forward`
+#   primary      deletes the primary's pod
+#   upgrade      restarts all pods by `helm upgrade`, which must keep the Secret
+#   secret       upgrades to an existing Secret, which has one more token
+#   drain        cordons the primary's machine, and evicts the pod from it
+#   scale        goes to five pods, makes the two new ones the masters, and goes back to three
+#   all-pods     deletes all pods, and prints the time from the last start to the first write
+set -euo pipefail
+here=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
+all_steps=(test forward primary upgrade secret drain scale all-pods)
+(($#)) || set -- "${all_steps[@]}"
+for step in "$@"; do
+  [[ " ${all_steps[*]} " == *" $step "* ]] || { echo "usage: docker/helm/test.sh [${all_steps[*]}]" >&2; exit 2; }
+done
+
+image=${IMAGE:-diststore:$(sed -n 's/^appVersion: //p' "$here/diststore/Chart.yaml")}
+namespace=diststore-test-$RANDOM
+selector=app.kubernetes.io/instance=diststore,app.kubernetes.io/component=node
+work=$(mktemp -d)
+cordoned='' forwarder=''
+
+k() { kubectl --namespace "$namespace" "$@"; }
+fail() { echo "FAILED: $*" >&2; exit 1; }
+
+cleanup() {
+  local status=$?
+  set +e
+  if ((status)); then
+    k get pods --output wide
+    k logs --selector "$selector" --prefix --tail 40
+  fi
+  [[ -z $forwarder ]] || kill "$forwarder"
+  [[ -z $cordoned ]] || kubectl uncordon "$cordoned"
+  kubectl delete namespace "$namespace" --ignore-not-found --timeout 5m
+  rm -r "$work"
+  exit "$status"
+}
+trap cleanup EXIT
+
+# Repeats a command until it succeeds, for at most five minutes.
+wait_for() { # DESCRIPTION COMMAND...
+  local deadline=$((SECONDS + 300))
+  until "${@:2}" >"$work/attempt" 2>&1; do
+    ((SECONDS < deadline)) || fail "timed out waiting for $1: $(tail -20 "$work/attempt")"
+    sleep 1
+  done
+}
+
+release() { # HELM_OPTION...
+  helm upgrade --install diststore "$here/diststore" --namespace "$namespace" --reuse-values "$@" >/dev/null
+  k rollout status statefulset/diststore --timeout 10m >/dev/null
+}
+
+# Runs the command line in the worker's pod.
+cli() { k exec work -- diststore "$@"; }
+node_with() { cli cluster --output plain | awk -F '\t' -v role="$1" '$2 == role { print $1 }' | grep .; }
+pod_field() { k get pod "$1" --output "jsonpath={$2}"; }
+secret() { k get secret diststore --output "jsonpath={.data$1}"; }
+pod_ids() { k get pods --selector "$selector" --output 'jsonpath={range .items[*]}{.metadata.uid}{"\n"}{end}'; }
+acknowledged() { k logs produce | grep '^acknowledged '; }
+
+healthy() { # PODS
+  wait_for "$1 ready pods" k wait statefulset/diststore --for "jsonpath={.status.readyReplicas}=$1" --timeout 10s
+  wait_for "two masters in sync" cli check --nodes "$1"
+  cat "$work/attempt"
+}
+
+start_client() { # ROLE
+  k apply --filename - >/dev/null <<END
+apiVersion: v1
+kind: Pod
+metadata: {name: $1}
+spec:
+  restartPolicy: Never
+  terminationGracePeriodSeconds: 1
+  enableServiceLinks: false
+  containers:
+    - name: jobs
+      image: $image
+      imagePullPolicy: IfNotPresent
+      command: [bash, /jobs/jobs.sh, $1]
+      env:
+        - {name: TOKEN, valueFrom: {secretKeyRef: {name: diststore, key: token}}}
+        - {name: DISTSTORE_URL, value: "http://diststore:8181"}
+        - {name: DISTSTORE_TOKEN_FILE, value: /secrets/token}
+      volumeMounts: [{name: jobs, mountPath: /jobs}, {name: secrets, mountPath: /secrets}]
+  volumes: [{name: jobs, configMap: {name: jobs}}, {name: secrets, secret: {secretName: diststore}}]
+END
+  k wait "pod/$1" --for condition=Ready --timeout 3m >/dev/null
+}
+
+forwarded_port() { sed -n "s/^Forwarding from 127.0.0.1:\([0-9]*\) -> $1$/\1/p" "$work/forward" | grep .; }
+
+# Forwards free ports to the Service, and sets $url and $redis_port.
+start_forwarding() {
+  kubectl --namespace "$namespace" port-forward service/diststore :8181 :6379 >"$work/forward" 2>&1 &
+  forwarder=$!
+  wait_for "the forwarded ports" forwarded_port 6379
+  redis_port=$(forwarded_port 6379)
+  url=http://127.0.0.1:$(forwarded_port 8181)
+}
+
+stop_forwarding() {
+  kill "$forwarder"
+  forwarder=''
+}
+
+request() { curl --silent --show-error --max-time 30 --header "@$work/authorization" "$@"; }
+
+has_more_jobs_than() { (($(acknowledged | wc -l) > $1)); }
+jobs_flow() { wait_for "new jobs" has_more_jobs_than $(($(acknowledged | wc -l) + 20)); }
+
+# Succeeds if each job of the file "acknowledged" has run or still waits. Otherwise prints the others.
+has_all_jobs() {
+  k logs work | sed -n 's/^ran //p' >"$work/ran" || return
+  k exec work -- bash /jobs/jobs.sh waiting >"$work/waiting" || return
+  cut -d ' ' -f 2 "$work/acknowledged" | sort | comm -23 - <(sort "$work/ran" "$work/waiting") >"$work/lost"
+  [[ ! -s $work/lost ]] || { echo "$(wc -l <"$work/lost") are lost, such as $(head -5 "$work/lost" | xargs)"; return 1; }
+}
+
+# Checks all jobs so far, and prints the longest pause between two jobs since the last check.
+checked=1
+check_jobs() {
+  local pause
+  jobs_flow
+  acknowledged >"$work/acknowledged"
+  wait_for "all acknowledged jobs" has_all_jobs
+  pause=$(tail -n "+$checked" "$work/acknowledged" |
+    awk 'NR > 1 && $3 - last > max { max = $3 - last } { last = $3 } END { printf "%.1f", max }')
+  checked=$(wc -l <"$work/acknowledged")
+  echo "$checked jobs acknowledged, none lost, $(sort "$work/ran" | uniq -d | wc -l) ran twice; longest pause $pause s"
+}
+
+step_test() {
+  local announced
+  helm test diststore --namespace "$namespace" >"$work/test" || fail "helm test: $(cat "$work/test"; k logs diststore-test)"
+  announced=$(k exec work -- bash /jobs/jobs.sh sentinel)
+  [[ $announced == "$(pod_field "$(node_with primary)" .status.podIP)" ]] || fail "Sentinel names $announced"
+}
+
+step_forward() {
+  local reply
+  start_forwarding
+  [[ $(curl --silent --show-error --fail --max-time 30 "$url/ui/") == *'<title>'* ]] || fail "no dashboard"
+  [[ $(request --fail "$url/v1/cluster") == *'"failoverPossible":true'* ]] || fail "no state for the dashboard"
+  [[ $(curl --silent --max-time 30 --output /dev/null --write-out '%{http_code}' "$url/v1/cluster") == 401 ]] ||
+    fail "a request without a token was not refused"
+  # The ServiceMonitor's request.
+  curl --silent --show-error --fail --max-time 30 --output /dev/null "$url/metrics" \
+    --header "Authorization: Bearer $(secret .metrics-token | base64 -d)"
+  exec 3<>"/dev/tcp/127.0.0.1/$redis_port"
+  printf 'AUTH %s\r\nEXISTS later\r\n' "$(secret .token | base64 -d)" >&3
+  reply=$(timeout 30 head -2 <&3 | tr -d '\r' | xargs)
+  exec 3>&-
+  [[ $reply == '+OK :1' ]] || fail "the Redis port replied: $reply"
+  stop_forwarding
+}
+
+step_primary() { k delete pod "$(node_with primary)" --timeout 10m; }
+
+step_upgrade() {
+  local before
+  before=$(secret '')
+  pod_ids >"$work/pods"
+  release --set-string "podAnnotations.upgraded=$SECONDS"
+  [[ $(secret '') == "$before" ]] || fail "the upgrade changed the Secret"
+  [[ $(pod_ids | grep -cFf "$work/pods") == 0 ]] || fail "the upgrade did not restart all pods"
+}
+
+# The cluster key stays the same. Otherwise a restarted pod could not reach the others.
+step_secret() {
+  local token=own-$RANDOM-$RANDOM-$RANDOM-$RANDOM key
+  mkdir "$work/own"
+  for key in cluster-key tokens token metrics-token; do secret ".$key" | base64 -d >"$work/own/$key"; done
+  echo "own read $(printf %s "$token" | sha256sum | cut -d ' ' -f 1)" >>"$work/own/tokens"
+  k create secret generic own --from-file "$work/own" >/dev/null
+  release --set existingSecret=own
+  start_forwarding
+  curl --silent --show-error --fail --max-time 30 --output /dev/null "$url/v1/cluster" --header "Authorization: Bearer $token"
+  stop_forwarding
+}
+
+# The selector keeps the pods of others on the machine.
+drain() { kubectl drain "$1" --pod-selector "$selector" "${@:2}"; }
+
+step_drain() {
+  local pod other
+  pod=$(node_with primary)
+  cordoned=$(pod_field "$pod" .spec.nodeName)
+  drain "$cordoned" --timeout 10m
+  jobs_flow
+  # The pod has no machine if no other one is free, or if its volume is local.
+  if [[ -z $(pod_field "$pod" .spec.nodeName) ]]; then
+    other=$(pod_field "$(node_with primary)" .spec.nodeName)
+    if drain "$other" --dry-run=server --timeout 3s >"$work/drain" 2>&1; then fail "a second drain was allowed"; fi
+    grep -m 1 'disruption budget' "$work/drain" || fail "the second drain: $(<"$work/drain")"
+  fi
+  kubectl uncordon "$cordoned"
+  cordoned=''
+}
+
+# The registry prefers former masters, but skips a node for 2 s after it has stepped down. So the requests follow each
+# other closely. A node that is no master refuses them.
+move_masters_to_new_pods() {
+  local step_down="$url/v1/cluster/step-down?node=diststore-[0-2]"
+  request --request POST "$step_down" "$step_down" "$step_down"
+  [[ $(cli check --nodes 5 --wait 20s) == 'OK: diststore-'[34]' is the primary, diststore-'[34]' the secondary'* ]]
+}
+
+step_scale() {
+  (($(kubectl get nodes --output name | wc -l) >= 5)) || fail "this step needs five machines"
+  release --set replicas=5
+  healthy 5
+  start_forwarding
+  wait_for "masters on the new pods" move_masters_to_new_pods
+  stop_forwarding
+  healthy 5
+  check_jobs
+  release --set replicas=3
+  k wait pod/diststore-3 pod/diststore-4 --for delete --timeout 10m
+}
+
+# Prints the start of the last pod in seconds since 1970. Fails until all pods run.
+last_start() {
+  local starts
+  starts=$(k get pods --selector "$selector" \
+    --output 'jsonpath={range .items[*]}{.status.containerStatuses[0].state.running.startedAt}{"\n"}{end}' | grep .)
+  (($(wc -l <<<"$starts") == 3)) && date --date "$(sort <<<"$starts" | tail -1)" +%s
+}
+
+step_all-pods() {
+  local start
+  k delete pods --selector "$selector" --timeout 10m
+  wait_for "three new pods" last_start
+  start=$(<"$work/attempt")
+  jobs_flow
+  # Kubernetes rounds the start down to a second.
+  acknowledged | awk -v start="$start" '$3 >= start && !found++ {
+    printf "The first write came %.1f s after the start of the last pod. The target is 15 s.\n", $3 - start }'
+}
+
+echo "== install"
+kubectl create namespace "$namespace"
+release --values "$here/diststore/values-trial.yaml" --set onePodPerMachine=true \
+  --set-string "image.repository=${image%:*},image.tag=${image##*:}"
+echo "Authorization: Bearer $(secret .token | base64 -d)" >"$work/authorization"
+k create configmap jobs --from-file "$here/jobs.sh" >/dev/null
+start_client work
+start_client produce
+jobs_flow
+healthy 3
+check_jobs
+
+for step in "$@"; do
+  echo "== $step (after $SECONDS s)"
+  "step_$step"
+  healthy 3
+  check_jobs
+done
+echo "Passed after $SECONDS s: $*"
