@@ -3,6 +3,7 @@ using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
 using Diststore.Cli.Commands;
 using Diststore.Cli.Invocation;
+using Diststore.Cli.Redis;
 
 namespace Diststore.Cli;
 
@@ -39,7 +40,7 @@ internal static class CommandLine
         ParseResult parsed = Parse(args, terminal);
         if (FindError(parsed) is { } error)
         {
-            terminal.Report($"{error} See: {FullName(parsed.CommandResult)} --help");
+            terminal.Report($"{RedisAddress.HideCredentials(error)} See: {FullName(parsed.CommandResult)} --help");
             return Task.FromResult(ExitCode.Usage);
         }
 

@@ -14,6 +14,7 @@ public sealed partial class RunbookTests
     private static readonly string[] Pages =
     [
         "first-cluster",
+        "move-from-redis",
         "grow",
         "replace-a-dead-machine",
         "rotate-secrets",
@@ -54,6 +55,7 @@ public sealed partial class RunbookTests
     {
         Skip.If(NetworkNamespace.Missing is not null, NetworkNamespace.Missing);
         Skip.If(Programs.Find("dpkg-deb") is null, "the runbooks are for Debian");
+        Skip.If(Programs.Find("redis-server") is null, "redis-server is not installed");
         using var directory = new TempDirectory();
         string steps = Directory.CreateDirectory(Path.Combine(directory.Path, "steps")).FullName;
         var shown = new List<(string Step, Block Block)>();

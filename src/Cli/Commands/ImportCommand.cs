@@ -1,11 +1,12 @@
 using System.CommandLine;
 using Diststore.Cli.Invocation;
+using Diststore.Cli.Redis;
 using Diststore.Cli.Transfer;
 using Diststore.Client;
 
 namespace Diststore.Cli.Commands;
 
-/// <summary>Imports the entries of an export.</summary>
+/// <summary>Imports the entries of an export, or all data of a server that speaks the Redis protocol.</summary>
 internal sealed class ImportCommand : ClusterCommand
 {
     private const int MaxConnections = 64;
@@ -14,14 +15,14 @@ internal sealed class ImportCommand : ClusterCommand
 
     private readonly Argument<string?> _file = new("file")
     {
-        Description = "The file to import. Default: standard input, also for -.",
+        Description = "The file to import, or redis://HOST:PORT with --to. Default: standard input, also for -.",
         HelpName = "FILE",
         Arity = ArgumentArity.ZeroOrOne,
     };
 
     private readonly Option<bool> _dryRun = new("--dry-run")
     {
-        Description = "Only check each line. Does not connect to the cluster.",
+        Description = "Only check each line, without the cluster. With --to, only report what cannot be copied.",
     };
     private readonly Option<int> _connections = new("--connections")
     {
@@ -30,16 +31,41 @@ internal sealed class ImportCommand : ClusterCommand
         DefaultValueFactory = static _ => DefaultConnections,
     };
 
+    private readonly Option<string?> _to = new("--to")
+    {
+        Description = "Copy all databases to this Redis port: redis://[[USER]:PASSWORD@]HOST[:PORT], or rediss://.",
+        HelpName = "URL",
+    };
+    private readonly Option<string?> _fromPasswordFile = new("--from-password-file")
+    {
+        Description = "With --to: file with the password of the source in its first line.",
+        HelpName = "FILE",
+    };
+    private readonly Option<string?> _toPasswordFile = new("--to-password-file")
+    {
+        Description = "With --to: file with the password or token of the target in its first line.",
+        HelpName = "FILE",
+    };
+    private readonly Option<bool> _replace = new("--replace")
+    {
+        Description = "With --to: accept a target that has keys. Overwrites or deletes all of them.",
+    };
+    private readonly Option<bool> _force = new("--force")
+    {
+        Description = "With --to: begin although the target cannot take everything. Skips the reported keys.",
+    };
+
     public ImportCommand(SharedOptions shared)
         : base(
             "import",
-            "Store the entries of an export with their media types and expiry. Expired entries are skipped.",
+            "Store the entries of an export, or copy all data from Redis. Expired entries are skipped.",
             shared,
             "diststore import all.jsonl",
-            "zcat images.jsonl.gz | diststore import --dry-run"
+            "zcat images.jsonl.gz | diststore import --dry-run",
+            "diststore import redis://10.0.0.1:6379 --to redis://10.0.0.11:6379 --to-password-file token"
         )
     {
-        AddParameters(_file, _dryRun, _connections);
+        AddParameters(_file, _dryRun, _connections, _to, _fromPasswordFile, _toPasswordFile, _replace, _force);
     }
 
     /// <inheritdoc/>
@@ -50,6 +76,18 @@ internal sealed class ImportCommand : ClusterCommand
     )
     {
         string? name = parsed.GetValue(_file);
+        if (parsed.GetValue(_to) is { } to)
+        {
+            return await ImportRedisAsync(name ?? "", to, parsed, cancellationToken);
+        }
+
+        Option[] redisOptions = [_fromPasswordFile, _toPasswordFile, _replace, _force];
+        bool isForRedis = Array.Exists(redisOptions, option => parsed.GetResult(option) is { Implicit: false });
+        if (isForRedis || name?.Contains("://") == true)
+        {
+            throw new UsageException("an import from Redis needs --to with the address of the target");
+        }
+
         int connections = parsed.GetValue(_connections);
         if (connections is < 1 or > MaxConnections)
         {
@@ -77,6 +115,39 @@ internal sealed class ImportCommand : ClusterCommand
         }
 
         return await PrintCountsAsync(parsed, import.StoredCount, import.ExpiredCount);
+    }
+
+    private async Task<int> ImportRedisAsync(
+        string from,
+        string to,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
+    {
+        RedisAddress sourceAddress = AddressOf(from, "source", parsed.GetValue(_fromPasswordFile));
+        RedisAddress targetAddress = AddressOf(to, "target", parsed.GetValue(_toPasswordFile));
+        DiststoreClientOptions options = Shared.ClientOptionsOf(parsed);
+        await using var source = await RedisServer.ConnectAsync(sourceAddress, "source", options, cancellationToken);
+        await using var target = await RedisServer.ConnectAsync(targetAddress, "target", options, cancellationToken);
+        var run = new RedisImportRun(source, target, Terminal)
+        {
+            Replaces = parsed.GetValue(_replace),
+            IsForced = parsed.GetValue(_force),
+            IsDryRun = parsed.GetValue(_dryRun),
+        };
+        RedisImportOutput counts = await run.RunAsync();
+
+        string table = run.IsDryRun
+            ? $"{counts.Copied:N0} keys to copy, {counts.Skipped:N0} to skip"
+            : $"{counts.Copied:N0} keys copied, {counts.Skipped:N0} skipped, {counts.Different:N0} different";
+        await PrintAsync(parsed, counts, $"{counts.Copied}\t{counts.Skipped}\t{counts.Different}", table);
+        return counts.Different == 0 ? ExitCode.Success : ExitCode.Negative;
+    }
+
+    private static RedisAddress AddressOf(string url, string role, string? passwordFile)
+    {
+        RedisAddress address = RedisAddress.Parse(url, role);
+        return address with { Password = SharedOptions.ReadSecret(passwordFile) ?? address.Password };
     }
 
     private async Task<int> CheckAsync(Stream stream, ParseResult parsed, CancellationToken cancellationToken)

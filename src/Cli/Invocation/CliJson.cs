@@ -19,6 +19,7 @@ namespace Diststore.Cli.Invocation;
 [JsonSerializable(typeof(ImportOutput))]
 [JsonSerializable(typeof(IncrementOutput))]
 [JsonSerializable(typeof(KeyCount))]
+[JsonSerializable(typeof(RedisImportOutput))]
 [JsonSerializable(typeof(VerifiedBackup))]
 [JsonSerializable(typeof(VoterList))]
 [JsonSerializable(typeof(WriteOutput))]

@@ -1,8 +1,7 @@
 namespace Diststore.Cli.Invocation;
 
 /// <summary>A command failed with a message for the user and an <see cref="ExitCode"/>.</summary>
-internal sealed class CommandFailedException(int code, string message, Exception? cause = null)
-    : Exception(message, cause)
+internal class CommandFailedException(int code, string message, Exception? cause = null) : Exception(message, cause)
 {
     /// <summary>The exit code.</summary>
     public int Code { get; } = code;

@@ -22,6 +22,9 @@ internal sealed record ImportOutput(long Imported, long Expired);
 
 internal sealed record IncrementOutput(string Key, long Number, string? Version);
 
+// In a dry run, Copied and Skipped are the numbers that an import would have.
+internal sealed record RedisImportOutput(long Copied, long Skipped, long Different);
+
 internal sealed record WriteOutput(string Status, string Key, string? Version);
 
 internal sealed record ClusterOutput(

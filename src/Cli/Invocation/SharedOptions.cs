@@ -120,23 +120,9 @@ internal sealed class SharedOptions(Terminal terminal)
     /// </exception>
     public DiststoreClient CreateClient(ParseResult parsed, double? defaultTimeoutSeconds = null)
     {
-        string[] addresses = AddressesOf(parsed);
-        var options = new DiststoreClientOptions
-        {
-            Token = ReadBearerToken(parsed.GetValue(_tokenFile) ?? terminal.GetVariable("DISTSTORE_TOKEN_FILE")),
-            CaFile = parsed.GetValue(_caFile) ?? terminal.GetVariable("DISTSTORE_CA_FILE"),
-            CertificateFile = parsed.GetValue(_certificateFile) ?? terminal.GetVariable("DISTSTORE_CERT_FILE"),
-            OnRetry = defaultTimeoutSeconds is null ? new RetryNotice(terminal, addresses).OnRetry : null,
-        };
         try
         {
-            options.Timeout = parsed.GetValue(_timeout) is { } given
-                ? Durations.Parse(given)
-                : TimeSpan.FromSeconds(defaultTimeoutSeconds ?? DefaultTimeoutSeconds);
-            TimeSpan timePerAttempt = options.Timeout / AttemptsPerTimeout;
-            options.AttemptTimeout = timePerAttempt > MinAttemptTimeout ? timePerAttempt : MinAttemptTimeout;
-            options.AddAddresses(addresses);
-            return new DiststoreClient(options);
+            return new DiststoreClient(ClientOptionsOf(parsed, defaultTimeoutSeconds));
         }
         catch (Exception e) when (e is ArgumentException or FormatException or OverflowException)
         {
@@ -144,12 +130,33 @@ internal sealed class SharedOptions(Terminal terminal)
         }
     }
 
+    /// <summary>Returns the options that <see cref="CreateClient"/> uses.</summary>
+    public DiststoreClientOptions ClientOptionsOf(ParseResult parsed, double? defaultTimeoutSeconds = null)
+    {
+        string[] addresses = AddressesOf(parsed);
+        var options = new DiststoreClientOptions
+        {
+            Token = ReadSecret(parsed.GetValue(_tokenFile) ?? terminal.GetVariable("DISTSTORE_TOKEN_FILE")),
+            CaFile = parsed.GetValue(_caFile) ?? terminal.GetVariable("DISTSTORE_CA_FILE"),
+            CertificateFile = parsed.GetValue(_certificateFile) ?? terminal.GetVariable("DISTSTORE_CERT_FILE"),
+            OnRetry = defaultTimeoutSeconds is null ? new RetryNotice(terminal, addresses).OnRetry : null,
+        };
+        options.Timeout = parsed.GetValue(_timeout) is { } given
+            ? Durations.Parse(given)
+            : TimeSpan.FromSeconds(defaultTimeoutSeconds ?? DefaultTimeoutSeconds);
+        TimeSpan timePerAttempt = options.Timeout / AttemptsPerTimeout;
+        options.AttemptTimeout = timePerAttempt > MinAttemptTimeout ? timePerAttempt : MinAttemptTimeout;
+        options.AddAddresses(addresses);
+        return options;
+    }
+
     private static string[] SplitAtCommas(string urls) =>
         urls.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
 
     private static string WithScheme(string url) => url.Contains("://") ? url : $"http://{url}";
 
-    private static string? ReadBearerToken(string? file)
+    /// <summary>Returns the token or password in the first line of a file, or null without a file.</summary>
+    public static string? ReadSecret(string? file)
     {
         if (file is null)
         {

@@ -7,6 +7,8 @@ namespace Diststore.Cli.Transfer;
 /// <summary>Shows progress in one line of standard error, if that is a terminal. Disposing erases the line.</summary>
 internal sealed class ProgressLine(Terminal terminal) : IDisposable
 {
+    private const int BarWidth = 20;
+
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
 
     private long _shownAt = Stopwatch.GetTimestamp();
@@ -29,6 +31,17 @@ internal sealed class ProgressLine(Terminal terminal) : IDisposable
         if (IsDue)
         {
             Show(Bytes.Text(bytes));
+        }
+    }
+
+    /// <summary>Reports a bar with the share of the keys so far. The total can be an estimate.</summary>
+    public void ReportShare(string activity, long keys, long totalKeys, long bytes)
+    {
+        if (IsDue)
+        {
+            long total = Math.Max(keys, totalKeys);
+            string bar = new('#', (int)(BarWidth * keys / Math.Max(1, total)));
+            Show($"{activity} [{bar, -BarWidth}] {keys:N0} of {total:N0} keys, {Bytes.Text(bytes)}");
         }
     }
 

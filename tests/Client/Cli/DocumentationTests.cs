@@ -69,8 +69,8 @@ public sealed partial class DocumentationTests
         DocumentedLine[] lines = [.. DocumentedLine.OfFiles(), .. DocumentedLine.OfHelp(terminal)];
         foreach (DocumentedLine line in lines.DistinctBy(static line => (line.Text, line.Shown)))
         {
-            // They never end, and have their own tests.
-            if (Has(line.Text, "cluster --watch") || Has(line.Text, "--follow"))
+            // They never end or need Redis, and have their own tests.
+            if (Has(line.Text, "cluster --watch") || Has(line.Text, "--follow") || Has(line.Text, "redis://"))
             {
                 continue;
             }

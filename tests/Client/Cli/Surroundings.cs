@@ -20,12 +20,15 @@ internal sealed record Surroundings
     /// <summary>Receives standard output.</summary>
     public MemoryStream Output { get; init; } = new();
 
+    /// <summary>Receives standard error, unless the output is a terminal.</summary>
+    public StringWriter? Error { get; init; }
+
     public Task<CliRun> RunAsync(TestServer server, params string[] args) =>
         RunAsync([.. args, "--url", $"http://127.0.0.1:{server.Port}"]);
 
     public async Task<CliRun> RunAsync(params string[] args)
     {
-        using var error = new StringWriter();
+        using StringWriter error = Error ?? new StringWriter();
         var text = new StreamWriter(Output, leaveOpen: true) { AutoFlush = true };
         TextWriter messages = IsOutputTerminal ? text : error; // a terminal shows both streams
         using var terminal = new Terminal(

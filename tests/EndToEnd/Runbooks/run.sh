@@ -126,6 +126,23 @@ add_certificate() {
     "$work/a/etc/diststore/diststore.json"
 }
 
+# start_redis: Redis runs on the hub and has data. Node a gets a Redis port, and is empty.
+start_redis() {
+  local hub=(ip netns exec "$id-hub")
+  "${hub[@]}" redis-server --bind "${address[hub]}" --protected-mode no --save '' --dir "$work" >"$work/redis.log" &
+  until_ok 30 "Redis answers" "${hub[@]}" redis-cli -h "${address[hub]}" set greeting hello
+  on a bash -lc 'diststore delete greeting'
+  sed -i 's|^    "Data":|    "Redis": { "Port": 6379 },\n&|' "$work/a/etc/diststore/diststore.json"
+  on a service diststored restart
+}
+
+# stop_redis: leaves node a with the settings and the entry of the first page.
+stop_redis() {
+  ip netns exec "$id-hub" redis-cli -h "${address[hub]}" shutdown nosave
+  sed -i '/"Redis":/d' "$work/a/etc/diststore/diststore.json"
+  on a bash -lc 'diststore put greeting hello'
+}
+
 # keep_store: node a sets its store aside, as if the other nodes had lost its writes, and the cluster loses a key.
 keep_store() {
   local store=01234567-89ab-cdef-0123-456789abcdef marker=/var/lib/diststore/diststore.keep-2027-01-02T03-04-05Z
@@ -168,6 +185,8 @@ for step in "$steps"/*; do
     step "$page"
     # What has happened before an operator opens the dashboard.
     case $page in
+      move-from-redis) start_redis ;;
+      grow) stop_redis ;;
       replace-a-dead-machine) lose b ;;
       rotate-secrets) add_certificate ;;
       lost-writes) keep_store ;;

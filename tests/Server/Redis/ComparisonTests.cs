@@ -1,11 +1,7 @@
-using System.Diagnostics;
-using System.Net;
-using System.Net.Sockets;
 using System.Text.RegularExpressions;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Redis.Commands;
-using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Drawn = Diststore.Server.Tests.Redis.RandomCommands.Drawn;
 
@@ -29,6 +25,7 @@ public sealed class ComparisonTests
     [InlineData(3, 4096, 15_000)]
     public async Task Random_commands_get_the_replies_of_Redis(int protocol, int pageBytes, int count)
     {
+        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
         await using TestServer server = await TestServer.StartAsync(pageBytes: pageBytes);
         using Wire ours = await server.ConnectAsync(readsCopies: protocol == 3);
@@ -69,6 +66,7 @@ public sealed class ComparisonTests
     public async Task Random_commands_for_streams_get_the_replies_of_Redis(int protocol, int pageBytes)
     {
         const int Count = 4000;
+        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
         await using TestServer server = await TestServer.StartAsync(pageBytes: pageBytes);
         using Wire ours = await server.ConnectAsync(readsCopies: protocol == 3);
@@ -123,6 +121,7 @@ public sealed class ComparisonTests
     [InlineData(60_000)] // dense
     public async Task A_HyperLogLog_can_move_from_Redis_and_back(int elements)
     {
+        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
         await using TestServer server = await TestServer.StartAsync();
         using Wire ours = await server.ConnectAsync();
@@ -189,60 +188,6 @@ public sealed class ComparisonTests
             );
             _unpagedAgain.AddRange(byPaged[false].Where(_paged.Contains));
             _paged = [.. byPaged[true]];
-        }
-    }
-
-    private sealed class RealRedis(TempDirectory folder, Process process, int port) : IDisposable
-    {
-        public int Port => port;
-
-        public static async Task<RealRedis> StartAsync()
-        {
-            string program = Environment.GetEnvironmentVariable("REDIS_SERVER") ?? "/usr/bin/redis-server";
-            Skip.IfNot(File.Exists(program), "redis-server is not installed");
-            var folder = new TempDirectory();
-            int port = FreePort();
-            string[] options =
-            [
-                "--bind",
-                "127.0.0.1",
-                "--port",
-                $"{port}",
-                "--save",
-                "",
-                "--dir",
-                folder.Path,
-                "--logfile",
-                "log",
-            ];
-            var redis = new RealRedis(folder, Process.Start(program, options), port);
-            try
-            {
-                await Eventually.TrueAsync(() =>
-                    File.Exists(folder["log"])
-                    && File.ReadAllText(folder["log"]).Contains("Ready", StringComparison.Ordinal)
-                );
-                return redis;
-            }
-            catch
-            {
-                redis.Dispose();
-                throw;
-            }
-        }
-
-        public void Dispose()
-        {
-            process.Kill();
-            process.Dispose();
-            folder.Dispose();
-        }
-
-        private static int FreePort()
-        {
-            using var listener = new TcpListener(IPAddress.Loopback, 0);
-            listener.Start();
-            return ((IPEndPoint)listener.LocalEndpoint).Port;
         }
     }
 }

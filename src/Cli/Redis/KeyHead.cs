@@ -1,0 +1,14 @@
+namespace Diststore.Cli.Redis;
+
+/// <summary>An existing key without its value.</summary>
+/// <param name="Name">The key.</param>
+/// <param name="Type">The reply of TYPE.</param>
+/// <param name="ExpiresAt">The expiry time in Unix milliseconds, or null.</param>
+internal sealed record KeyHead(KeyName Name, string Type, long? ExpiresAt)
+{
+    /// <summary>The reply of TYPE for a missing key.</summary>
+    public const string NoType = "none";
+
+    /// <summary>The source's estimate of the value's size in bytes. It decides how much is read at once.</summary>
+    public long SizeBytes { get; init; }
+}

@@ -1,0 +1,96 @@
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Transfer;
+using StackExchange.Redis;
+
+namespace Diststore.Cli.Redis;
+
+/// <summary>One pass over all keys of a server, with a progress bar. Many keys are visited at once.</summary>
+/// <param name="server">The server.</param>
+/// <param name="terminal">Shows the progress.</param>
+/// <param name="activity">The word before the bar.</param>
+internal sealed class KeyWalk(RedisServer server, Terminal terminal, string activity) : IDisposable
+{
+    // Limits the size of the keys that are visited at once. A large collection counts as the pieces that it holds.
+    private const int MaxBytesAtOnce = 16 << 20;
+    private const int MaxCollectionBytes = 4 * PieceReader.PieceBytes;
+
+    // Each entry of a stream is a command. Otherwise the commands of many small streams would queue beyond the timeout.
+    private const int MinStreamBytes = MaxBytesAtOnce / 32;
+
+    private readonly Lock _lock = new();
+    private readonly ProgressLine _line = new(terminal); // guarded by _lock, as are the counts
+    private long _totalKeys;
+    private long _keys;
+    private long _bytes;
+
+    /// <summary>Visits the name of each key.</summary>
+    public Task VisitNamesAsync(Func<KeyName, Task> visit) =>
+        VisitPagesAsync(page => Task.WhenAll(page.Select(key => CountAsync(visit(key)))));
+
+    /// <summary>Visits each key that still exists.</summary>
+    public Task VisitAsync(Func<KeyHead, Task> visit) =>
+        VisitPagesAsync(async page =>
+        {
+            KeyHead?[] heads = await Task.WhenAll(page.Select(HeadWithSizeAsync));
+            List<Task> visits = [];
+            long bytes = 0;
+            foreach (KeyHead key in heads.OfType<KeyHead>())
+            {
+                visits.Add(CountAsync(visit(key)));
+                bytes += WeightOf(key);
+                if (bytes >= MaxBytesAtOnce)
+                {
+                    await Task.WhenAll(visits);
+                    bytes = 0;
+                }
+            }
+
+            await Task.WhenAll(visits);
+        });
+
+    /// <summary>Adds to the progress. The bytes show that a large key advances. Thread-safe.</summary>
+    public void Advance(long keys, long bytes)
+    {
+        lock (_lock)
+        {
+            _keys += keys;
+            _bytes += bytes;
+            _line.ReportShare(activity, _keys, _totalKeys, _bytes);
+        }
+    }
+
+    /// <inheritdoc/>
+    public void Dispose() => _line.Dispose();
+
+    private static long WeightOf(KeyHead key) =>
+        key.Type switch
+        {
+            "string" => key.SizeBytes,
+            "stream" => Math.Clamp(key.SizeBytes, MinStreamBytes, MaxCollectionBytes),
+            _ => Math.Min(key.SizeBytes, MaxCollectionBytes),
+        };
+
+    // A page ends before the next one begins. Otherwise a key that the scan repeats could be written twice at once.
+    private async Task VisitPagesAsync(Func<KeyName[], Task> visit)
+    {
+        _totalKeys = (await server.CountKeysAsync()).Values.Sum();
+        await foreach (KeyName[] page in server.ScanAsync())
+        {
+            await visit(page);
+        }
+    }
+
+    private async Task CountAsync(Task visit)
+    {
+        await visit;
+        Advance(keys: 1, bytes: 0);
+    }
+
+    private async Task<KeyHead?> HeadWithSizeAsync(KeyName key)
+    {
+        Task<KeyHead?> head = server.HeadAsync(key);
+        Task<RedisResult> size = server.CallAsync(key.Database, "MEMORY", "USAGE", key.Bytes);
+        await Task.WhenAll(head, size);
+        return await head is { } found ? found with { SizeBytes = (long?)await size ?? 0 } : null;
+    }
+}

@@ -1,0 +1,115 @@
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
+
+namespace Diststore.Cli.Redis;
+
+/// <summary>One <c>diststore import redis://SOURCE --to redis://TARGET</c>: its steps and its messages.</summary>
+internal sealed class RedisImportRun(RedisServer source, RedisServer target, Terminal terminal)
+{
+    private const string HowToRepeat = "Repeat the command with --replace";
+
+    // The first version with SET PXAT and XGROUP CREATECONSUMER.
+    private static readonly Version OldestTarget = new(6, 2);
+
+    /// <summary>True to accept a target that has keys. They are overwritten or deleted.</summary>
+    public bool Replaces { get; init; }
+
+    /// <summary>True to begin although the target cannot take everything.</summary>
+    public bool IsForced { get; init; }
+
+    /// <summary>True to stop before the first write.</summary>
+    public bool IsDryRun { get; init; }
+
+    /// <exception cref="CommandFailedException">The import was refused, or a server failed.</exception>
+    public async Task<RedisImportOutput> RunAsync()
+    {
+        if (target.Version < OldestTarget)
+        {
+            throw Refusal($"{target.Name} is older than Redis {OldestTarget}");
+        }
+
+        if (target.Info("role") == "slave")
+        {
+            throw Refusal($"{target.Name} is a replica; name its master");
+        }
+
+        long existingKeys = (await target.CountKeysAsync()).Values.Sum();
+        if (existingKeys > 0 && !Replaces)
+        {
+            throw Refusal($"{target.Name} is not empty; --replace overwrites or deletes all of its keys");
+        }
+
+        TargetLimits limits = await TargetLimits.ReadAsync(target);
+        var import = new RedisImport(source, target, limits, terminal);
+        RedisImportOutput expected = await CheckAsync(import, limits);
+        if (IsDryRun)
+        {
+            return expected;
+        }
+
+        if (await import.SharesDataAsync())
+        {
+            throw Refusal("the source and the target have the same data, as a replica or two nodes of a cluster do");
+        }
+
+        try
+        {
+            await import.DeleteOthersAsync();
+            long copied = await import.CopyAsync();
+            terminal.Report($"copied {copied:N0} keys; comparing both sides");
+            return await CompareAsync(import, copied);
+        }
+        catch (Exception exception) when (Failures.Of(exception) is { } failure)
+        {
+            // The code for an unavailable server would promise that nothing was changed.
+            int code = failure.Code == ExitCode.Unavailable ? ExitCode.Unknown : failure.Code;
+            string message = $"{failure.Message}; the target may have a part of the data. {HowToRepeat}";
+            throw new CommandFailedException(code, message, exception);
+        }
+    }
+
+    private static CommandFailedException Refusal(string why) => new(ExitCode.Refused, $"nothing was copied: {why}");
+
+    private async Task<RedisImportOutput> CheckAsync(RedisImport import, TargetLimits limits)
+    {
+        var unsupported = new KeyFindings();
+        (long keys, long bytes) = await import.SurveyAsync(unsupported);
+        terminal.Report($"{source.Name} has {keys:N0} keys with {Bytes.Text(bytes)} to copy");
+        unsupported.Report(terminal, "cannot be copied");
+        bool isComplete = unsupported.Count == 0;
+        if (limits.CheckRoom(bytes) is { } lack)
+        {
+            terminal.Report(lack);
+            isComplete = false;
+        }
+
+        if (source.InfoNumber("number_of_functions") > 0)
+        {
+            terminal.Report("the source has functions, which cannot be copied");
+            isComplete = false;
+        }
+
+        if (!isComplete && !IsForced)
+        {
+            throw Refusal("the target cannot take everything; --force copies the rest");
+        }
+
+        return new RedisImportOutput(keys, unsupported.Count, Different: 0);
+    }
+
+    private async Task<RedisImportOutput> CompareAsync(RedisImport import, long copied)
+    {
+        // Without --force, the survey has found no unsupported key. So such a key is new, and is a difference.
+        var different = new KeyFindings();
+        var skipped = new KeyFindings();
+        await import.CompareAsync(different, IsForced ? skipped : different);
+        await import.FindOthersAsync(different);
+        if (different.Count > 0)
+        {
+            different.Report(terminal, "did not match");
+            terminal.Report($"the sides differ; stop all programs that write to either of them. {HowToRepeat}");
+        }
+
+        return new RedisImportOutput(copied, skipped.Count, different.Count);
+    }
+}

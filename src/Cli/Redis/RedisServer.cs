@@ -1,0 +1,330 @@
+using System.Globalization;
+using System.Net.Security;
+using System.Security.Authentication;
+using Diststore.Cli.Invocation;
+using Diststore.Client;
+using StackExchange.Redis;
+
+namespace Diststore.Cli.Redis;
+
+/// <summary>
+/// The connection to the source or the target of an import: Redis, a node or a gateway. Calls that do not wait for each
+/// other are pipelined in their order. Thread-safe.
+/// </summary>
+internal sealed class RedisServer : IAsyncDisposable
+{
+    private const int DefaultDatabaseCount = 16;
+    private const int KeysPerScan = 1000;
+
+    // A node takes every key up to this length, even if it has to escape each byte.
+    private const int SafeKeyBytes = 300;
+
+    private readonly ConnectionMultiplexer _connection;
+    private readonly CancellationToken _cancellationToken;
+    private Dictionary<string, string> _info = [];
+
+    private RedisServer(ConnectionMultiplexer connection, string name, CancellationToken cancellationToken)
+    {
+        _connection = connection;
+        _cancellationToken = cancellationToken;
+        Name = name;
+    }
+
+    /// <summary>The role and the address, for messages.</summary>
+    public string Name { get; }
+
+    public bool IsDiststore => Info("server_name") == "diststore";
+
+    public Version Version => Version.TryParse(Info("redis_version"), out Version? version) ? version : new(0, 0);
+
+    public int DatabaseCount { get; private set; }
+
+    /// <summary>True from Redis 7 on. Older servers return only the time that a key has left.</summary>
+    public bool HasExactExpiry { get; private set; }
+
+    /// <summary>True if the fields of a hash can expire, as from Redis 7.4 on.</summary>
+    public bool HasFieldExpiry { get; private set; }
+
+    /// <summary>Connects, and asks the server what it supports.</summary>
+    /// <param name="address">The server.</param>
+    /// <param name="role">"source" or "target".</param>
+    /// <param name="options">The timeout of a call, and the files for TLS.</param>
+    /// <param name="cancellationToken">Ends this call and all later ones.</param>
+    public static async Task<RedisServer> ConnectAsync(
+        RedisAddress address,
+        string role,
+        DiststoreClientOptions options,
+        CancellationToken cancellationToken
+    )
+    {
+        string name = $"the {role} {address}";
+        ConnectionMultiplexer connection;
+        try
+        {
+            connection = await ConnectionMultiplexer
+                .ConnectAsync(Configure(address, options))
+                .WaitAsync(cancellationToken);
+        }
+        catch (RedisConnectionException exception)
+        {
+            throw ConnectFailure(name, exception);
+        }
+
+        var server = new RedisServer(connection, name, cancellationToken);
+        try
+        {
+            await server.DescribeAsync();
+            return server;
+        }
+        catch
+        {
+            await server.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <summary>Returns a field of INFO as of the time of connecting, or null.</summary>
+    public string? Info(string field) => _info.GetValueOrDefault(field);
+
+    /// <summary>Returns a number of INFO, or 0 if the server has none.</summary>
+    public long InfoNumber(string field) => long.Parse(Info(field) ?? "0", CultureInfo.InvariantCulture);
+
+    /// <summary>Sends a command before it returns, and completes with the reply.</summary>
+    /// <exception cref="ErrorReplyException">The reply is an error.</exception>
+    /// <exception cref="CommandFailedException">The server did not answer.</exception>
+    public async Task<RedisResult> CallAsync(int database, string command, params object[] arguments)
+    {
+        try
+        {
+            return await _connection
+                .GetDatabase(database)
+                .ExecuteAsync(command, arguments)
+                .WaitAsync(_cancellationToken);
+        }
+        catch (RedisServerException exception)
+        {
+            throw new ErrorReplyException($"{Name} refused {command}: {Failures.MessageOf(exception)}", exception);
+        }
+        catch (Exception exception) when (exception is RedisConnectionException or RedisTimeoutException)
+        {
+            string why = exception is RedisTimeoutException ? "within --timeout" : "because the connection broke";
+            throw new CommandFailedException(ExitCode.Unavailable, $"{Name} did not answer {command} {why}", exception);
+        }
+    }
+
+    /// <summary>Returns a numeric setting, or null if the server does not tell it. Hosted ones often do not.</summary>
+    public async Task<long?> SettingAsync(string name)
+    {
+        try
+        {
+            RedisResult pair = await CallAsync(0, "CONFIG", "GET", name);
+            return pair.Length == 2 ? (long)pair[1] : null;
+        }
+        catch (ErrorReplyException error) when (error.Is("ERR") || error.Is("NOPERM"))
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Returns the server's time in Unix milliseconds.</summary>
+    public async Task<long> TimeAsync()
+    {
+        RedisResult time = await CallAsync(0, "TIME");
+        return ((long)time[0] * 1000) + ((long)time[1] / 1000);
+    }
+
+    /// <summary>Returns the number of keys of each database that has some.</summary>
+    public async Task<SortedDictionary<int, long>> CountKeysAsync()
+    {
+        // A node leaves the databases out of INFO if the primary is slow.
+        IEnumerable<int> databases = Enumerable.Range(0, DatabaseCount);
+        if (!IsDiststore)
+        {
+            databases = await UsedDatabasesAsync();
+        }
+
+        var counts = new SortedDictionary<int, long>();
+        foreach (int database in databases)
+        {
+            long count = (long)await CallAsync(database, "DBSIZE");
+            if (count > 0)
+            {
+                counts[database] = count;
+            }
+        }
+
+        return counts;
+    }
+
+    /// <summary>Returns all keys in pages. A key can be in several pages, but only once in each.</summary>
+    public async IAsyncEnumerable<KeyName[]> ScanAsync()
+    {
+        foreach (int database in (await CountKeysAsync()).Keys)
+        {
+            string cursor = "0";
+            do
+            {
+                RedisResult page = await CallAsync(database, "SCAN", cursor, "COUNT", KeysPerScan);
+                cursor = (string)page[0]!;
+                byte[][] names = (byte[][])page[1]!;
+                yield return [.. names.DistinctBy(Convert.ToBase64String).Select(name => new KeyName(database, name))];
+            } while (cursor != "0");
+        }
+    }
+
+    /// <summary>Returns the reason why the server refuses each command for a key, or null.</summary>
+    public async Task<string?> CheckNameAsync(KeyName key)
+    {
+        if (key.Database >= DatabaseCount)
+        {
+            return $"{Name} has no database beyond {DatabaseCount - 1}";
+        }
+
+        try
+        {
+            // The limit depends on how a node stores the key, so the node decides.
+            if (IsDiststore && key.Bytes.Length > SafeKeyBytes)
+            {
+                await TypeAsync(key);
+            }
+
+            return null;
+        }
+        catch (ErrorReplyException error) when (error.Is("ERR"))
+        {
+            return "the key is too long";
+        }
+    }
+
+    /// <summary>Returns the type of a key, or "none".</summary>
+    public async Task<string> TypeAsync(KeyName key) => (string)(await CallAsync(key.Database, "TYPE", key.Bytes))!;
+
+    /// <summary>Returns the type and the expiry time of a key, or null if it does not exist.</summary>
+    public async Task<KeyHead?> HeadAsync(KeyName key)
+    {
+        const long Never = -1;
+        const long Missing = -2;
+        Task<string> type = TypeAsync(key);
+        Task<RedisResult> expiry = CallAsync(key.Database, HasExactExpiry ? "PEXPIRETIME" : "PTTL", key.Bytes);
+        Task<long> origin = HasExactExpiry ? Task.FromResult(0L) : TimeAsync();
+        await Task.WhenAll(type, expiry, origin);
+        long time = (long)await expiry;
+        if (time == Missing || await type == KeyHead.NoType)
+        {
+            return null;
+        }
+
+        return new KeyHead(key, await type, time == Never ? null : await origin + time);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask DisposeAsync()
+    {
+        // Otherwise Ctrl-C would wait for the replies of a server that hangs.
+        await _connection.CloseAsync(allowCommandsToComplete: false);
+        await _connection.DisposeAsync();
+    }
+
+    private static ConfigurationOptions Configure(RedisAddress address, DiststoreClientOptions options)
+    {
+        var tls = new SslClientAuthenticationOptions { TargetHost = address.Host };
+        TlsFiles.Apply(options, tls);
+        int timeout = int.CreateSaturating(options.Timeout.TotalMilliseconds);
+        return new ConfigurationOptions
+        {
+            EndPoints = { { address.Host, address.Port } },
+            User = address.User,
+            Password = address.Password,
+            Ssl = address.UsesTls,
+            SslClientAuthenticationOptions = _ => tls,
+            ClientName = "diststore-import",
+            Protocol = RedisProtocol.Resp2,
+            AllowAdmin = true,
+            AbortOnConnectFail = true,
+            ConnectRetry = 1,
+            ConnectTimeout = int.CreateSaturating(options.AttemptTimeout.TotalMilliseconds),
+            AsyncTimeout = timeout,
+            SyncTimeout = timeout,
+            // Otherwise the rest of a value could arrive on a new connection, after a part of it was lost.
+            BacklogPolicy = BacklogPolicy.FailFast,
+            // The library needs neither a key nor a channel of its own for a single server.
+            TieBreaker = "",
+            ConfigurationChannel = "",
+            CommandMap = CommandMap.Create(["SUBSCRIBE"], available: false),
+        };
+    }
+
+    private static CommandFailedException ConnectFailure(string name, RedisConnectionException exception)
+    {
+        if (exception.GetBaseException() is AuthenticationException tls)
+        {
+            string message = $"TLS with {name} failed: {Failures.MessageOf(tls)}; --ca-file names the CAs to trust";
+            return new CommandFailedException(ExitCode.Unavailable, message, exception);
+        }
+
+        if (exception.FailureType == ConnectionFailureType.AuthenticationFailure)
+        {
+            string message = $"{name} requires a valid password; put it into the address or into a password file";
+            return new CommandFailedException(ExitCode.Refused, message, exception);
+        }
+
+        return new CommandFailedException(
+            ExitCode.Unavailable,
+            $"{name} does not answer; check the address, and whether the server needs redis:// or rediss://",
+            exception
+        );
+    }
+
+    // The fields are named db0, db1 and so on. Other sections of Redis 8 also have fields that begin with "db".
+    private async Task<IEnumerable<int>> UsedDatabasesAsync()
+    {
+        Dictionary<string, string> keyspace = await InfoAsync("keyspace");
+        return keyspace.Keys.Select(static field => int.Parse(field.AsSpan("db".Length), CultureInfo.InvariantCulture));
+    }
+
+    private async Task DescribeAsync()
+    {
+        _info = await InfoAsync("default");
+        if (Info("cluster_enabled") == "1" || Info("redis_mode") == "sentinel")
+        {
+            throw new CommandFailedException(
+                ExitCode.Refused,
+                $"{Name} is in cluster mode or is a Sentinel; name a single server that has all keys"
+            );
+        }
+
+        int usedCount = (await UsedDatabasesAsync()).DefaultIfEmpty().Max() + 1;
+        DatabaseCount = (int)(await SettingAsync("databases") ?? Math.Max(DefaultDatabaseCount, usedCount));
+        HasExactExpiry = await KnowsAsync("PEXPIRETIME", "key");
+        HasFieldExpiry = await KnowsAsync("HPTTL", "key", "FIELDS", 1, "field");
+    }
+
+    // The version does not tell, because Valkey and Diststore report one of Redis for the sake of clients.
+    private async Task<bool> KnowsAsync(string command, params object[] arguments)
+    {
+        try
+        {
+            await CallAsync(0, command, arguments);
+            return true;
+        }
+        catch (ErrorReplyException error) when (error.Is("ERR") || error.Is("WRONGTYPE"))
+        {
+            return error.Is("WRONGTYPE");
+        }
+    }
+
+    private async Task<Dictionary<string, string>> InfoAsync(string section)
+    {
+        var fields = new Dictionary<string, string>();
+        string text = (string)(await CallAsync(0, "INFO", section))!;
+        foreach (string line in text.Split("\r\n"))
+        {
+            if (line.Split(':', 2) is [string name, string value])
+            {
+                fields[name] = value;
+            }
+        }
+
+        return fields;
+    }
+}

@@ -1,0 +1,64 @@
+using Diststore.Cli.Operating;
+
+namespace Diststore.Cli.Redis;
+
+/// <summary>Decides what an import cannot copy. Each check returns the reason, or null. Thread-safe.</summary>
+/// <param name="target">The target.</param>
+/// <param name="maxStringBytes">The size of the target's largest string.</param>
+/// <param name="latestExpiry">The target's latest expiry time, in Unix milliseconds.</param>
+internal sealed class TargetLimits(RedisServer target, long maxStringBytes, long latestExpiry)
+{
+    // The limits of a node, from docs/redis.md.
+    private const int MaxElementBytes = 4 << 20;
+    private const int MaxExpiryDays = 36_500;
+    private const double UsableQuota = 0.9;
+
+    public static async Task<TargetLimits> ReadAsync(RedisServer target)
+    {
+        if (!target.IsDiststore)
+        {
+            return new TargetLimits(target, maxStringBytes: long.MaxValue, latestExpiry: long.MaxValue);
+        }
+
+        long maxStringBytes = await target.SettingAsync("proto-max-bulk-len") ?? MaxElementBytes;
+        long latestExpiry = await target.TimeAsync() + (MaxExpiryDays * TimeSpan.MillisecondsPerDay);
+        return new TargetLimits(target, maxStringBytes, latestExpiry);
+    }
+
+    public string? Check(KeyHead key)
+    {
+        if (!ValueReader.Knows(key.Type))
+        {
+            return $"the type {key.Type} belongs to a module";
+        }
+
+        return key.ExpiresAt > latestExpiry ? $"the key expires in more than {MaxExpiryDays:N0} days" : null;
+    }
+
+    public string? Check(ValuePart part)
+    {
+        if (part.Command == "SET")
+        {
+            bool fits = part.SizeBytes <= maxStringBytes;
+            return fits ? null : $"the string has more than {maxStringBytes:N0} bytes (Limits:MaxValueBytes)";
+        }
+
+        bool isTooLarge = target.IsDiststore && part.SizeBytes > MaxElementBytes;
+        return isTooLarge ? $"an element has more than {MaxElementBytes:N0} bytes" : null;
+    }
+
+    /// <summary>Checks the quota. The target needs somewhat more than the bytes of keys and values.</summary>
+    /// <param name="bytes">The size of all keys and values to copy.</param>
+    public string? CheckRoom(long bytes)
+    {
+        long quota = target.InfoNumber("maxmemory");
+        long room = target.IsDiststore ? (long)(quota * UsableQuota) : quota;
+        if (quota == 0 || bytes <= room)
+        {
+            return null;
+        }
+
+        string setting = target.IsDiststore ? "Data:MaxBytes" : "maxmemory";
+        return $"the data needs at least {Bytes.Text(bytes)}, but the target has room for {Bytes.Text(room)} ({setting})";
+    }
+}

@@ -1,0 +1,106 @@
+namespace Diststore.Cli.Redis;
+
+/// <summary>Replaces one key of the target. Joins elements into commands, and pipelines the commands.</summary>
+internal sealed class ValueWriter(RedisServer target, KeyHead key)
+{
+    // A node limits the work of one command, and each element of a hash or set can change another page.
+    private const int MaxElementsPerCommand = 250;
+    private const int MaxCommandBytes = 256 * 1024;
+    private const int MaxCommandsInFlight = 200;
+
+    private readonly List<Task> _inFlight = [];
+    private readonly List<ValuePart> _elements = []; // not yet sent
+    private long _elementBytes;
+    private long _bytesInFlight;
+    private bool _hasBegun;
+
+    /// <summary>Writes the next part, at the latest in <see cref="CompleteAsync"/>.</summary>
+    public async ValueTask WriteAsync(ValuePart part)
+    {
+        if (key.Type == "string")
+        {
+            _hasBegun = true;
+            Send(part with { Options = key.ExpiresAt is { } time ? ["PXAT", time] : [] });
+            return;
+        }
+
+        Begin();
+        if (_elements.Count == MaxElementsPerCommand || _elementBytes + part.SizeBytes > MaxCommandBytes)
+        {
+            SendElements();
+        }
+
+        if (part.IsElement)
+        {
+            _elements.Add(part);
+            _elementBytes += part.SizeBytes;
+        }
+        else
+        {
+            Send(part);
+        }
+
+        if (_inFlight.Count >= MaxCommandsInFlight || _bytesInFlight >= PieceReader.PieceBytes)
+        {
+            await WaitAsync();
+        }
+    }
+
+    /// <summary>Waits until the target has the value and its expiry time.</summary>
+    public Task CompleteAsync()
+    {
+        Begin();
+        SendElements();
+
+        // The expiry time comes last. Otherwise the key could expire, and the next element would create it again.
+        if (key.Type != "string" && key.ExpiresAt is { } time)
+        {
+            Send(new ValuePart("PEXPIREAT") { Options = [time] });
+        }
+
+        return WaitAsync();
+    }
+
+    /// <summary>Deletes the key with the parts that were written.</summary>
+    public Task DiscardAsync()
+    {
+        Send(new ValuePart("UNLINK"));
+        return WaitAsync();
+    }
+
+    // The key may exist from an earlier run.
+    private void Begin()
+    {
+        if (!_hasBegun)
+        {
+            _hasBegun = true;
+            Send(new ValuePart("UNLINK"));
+        }
+    }
+
+    private void SendElements()
+    {
+        if (_elements.Count > 0)
+        {
+            Send(new ValuePart(_elements[0].Command, [.. _elements.SelectMany(static element => element.Arguments)]));
+            _elements.Clear();
+            _elementBytes = 0;
+        }
+    }
+
+    private void Send(ValuePart part)
+    {
+        object[] first = part.Subcommand is null ? [key.Name.Bytes] : [part.Subcommand, key.Name.Bytes];
+        _inFlight.Add(
+            target.CallAsync(key.Name.Database, part.Command, [.. first, .. part.Arguments, .. part.Options])
+        );
+        _bytesInFlight += part.SizeBytes;
+    }
+
+    private async Task WaitAsync()
+    {
+        await Task.WhenAll(_inFlight);
+        _inFlight.Clear();
+        _bytesInFlight = 0;
+    }
+}
