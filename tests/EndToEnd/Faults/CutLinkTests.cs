@@ -32,8 +32,10 @@ public sealed class CutLinkTests(ITestOutputHelper output)
         lan.CutOff(cut.Network!);
         var clock = Stopwatch.StartNew();
         Task<Answer>[] writes = [.. Enumerable.Range(0, Attempts).Select(i => cut.Http.PutAsync($"cut {i}", "1"))];
-        Task<Answer>[] strong = [.. Enumerable.Range(0, Attempts).Select(_ => cut.Http.ReadStrongAsync("key"))];
         int shown = await CheckBoundedReadsAsync(cut, clock, cluster);
+
+        // The read lease is shorter than the bound, so it has ended.
+        Task<Answer>[] strong = [.. Enumerable.Range(0, Attempts).Select(_ => cut.Http.ReadStrongAsync("key"))];
         Assert.All(await Task.WhenAll(strong), answer => CheckRefused(answer, cluster));
         await other.Http.PutUntilDoneAsync("key", "new", cluster.Tails);
         TimeSpan replaced = clock.Elapsed;
