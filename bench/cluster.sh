@@ -78,6 +78,21 @@ need() {
   RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >"$work/apt.log" 2>&1
 }
 
+# need_peers: sets $peers to a folder with Valkey and Kvrocks. Installs them from conda-forge, unless BENCH_PEERS has them.
+need_peers() {
+  peers=${BENCH_PEERS:-$work/peers/bin}
+  if [[ -x $peers/valkey-server ]]; then return; fi
+  command -v micromamba >/dev/null || { say "install micromamba, or set BENCH_PEERS to a folder with Valkey and Kvrocks"; exit 1; }
+  micromamba create -q -y -p "$work/peers" -c conda-forge valkey-server=9.1.0 kvrocks=2.14.0 >"$work/build.log"
+}
+
+# need_node_packages PROGRAM: copies a program of this folder to $work, and installs its libraries there.
+need_node_packages() {
+  need npm
+  cp "$root"/tests/EndToEnd/Redis/package*.json "$root/bench/$1" "$work"
+  npm ci --prefix "$work" --prefer-offline --ignore-scripts --no-audit --no-fund >"$work/build.log" 2>&1
+}
+
 # on_disk: prints the file system of the data. Fails if it is in memory, where a sync costs nothing.
 on_disk() {
   local type

@@ -34,11 +34,7 @@ until_logged() { # NAME TEXT
   until grep -qs "$2" "$work/$1.log"; do alive "$1" && sleep 0.1; done
 }
 start_valkeys() {
-  peers=${BENCH_PEERS:-$work/peers/bin}
-  if [[ ! -x $peers/valkey-server ]]; then
-    command -v micromamba >/dev/null || { say "install micromamba, or set BENCH_PEERS to a folder with Valkey and Kvrocks"; exit 1; }
-    micromamba create -q -y -p "$work/peers" -c conda-forge valkey-server=9.1.0 kvrocks=2.14.0 >"$work/build.log"
-  fi
+  need_peers
   start_valkey valkey 127.1.5.1 --repl-diskless-sync-delay 0
   start_valkey replica 127.1.5.2 --replicaof 127.1.5.1 "$free_port"
   until_logged replica 'Finished with success'
@@ -65,9 +61,7 @@ replace_nodes() { # OPTION...
 }
 selected() { [[ " ${BENCH_CASES:-peers queues sizes steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
 if selected jobs || selected backlog || selected wakeups || selected blocked; then
-  need npm
-  cp "$root"/tests/EndToEnd/Redis/package*.json "$root/bench/workers.js" "$work"
-  npm ci --prefix "$work" --prefer-offline --ignore-scripts --no-audit --no-fund >"$work/build.log" 2>&1
+  need_node_packages workers.js
 fi
 start_nodes
 
