@@ -124,6 +124,13 @@ else
   timeout 3m pip install -q --target "$DISTSTORE_REDIS_PY" redis==7.4.0
 fi >"$results/redis-py.log" 2>&1 || tail -20 "$results/redis-py.log"
 
+# Debian's Redis lacks two types that the import must report.
+if command -v micromamba >/dev/null; then
+  export REDIS_8_SERVER=$results/redis-8/bin/redis-server
+  timeout 3m micromamba create -q -y -p "$results/redis-8" -c conda-forge redis-server=8.8.0 >"$results/redis-8.log" 2>&1 ||
+    tail -20 "$results/redis-8.log"
+fi
+
 # A small disk for the tests that fill one.
 mkdir "$small"
 if mount -t tmpfs -o size=40m tmpfs "$small" 2>/dev/null; then export DISTSTORE_SMALL_DISK=$small; fi

@@ -34,9 +34,7 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - run: docker build -f docker/Dockerfile -t "$IMAGE:${GITHUB_REF_NAME#v}" .
-      - run: docker login "${IMAGE%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_TOKEN"
+      - run: docker/push.sh "$IMAGE:${GITHUB_REF_NAME#v}"
         env:
           REGISTRY_USER: ${{ vars.REGISTRY_USER }}
           REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN }}
-      - run: docker push "$IMAGE:${GITHUB_REF_NAME#v}"

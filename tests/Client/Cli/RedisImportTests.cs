@@ -201,8 +201,8 @@ public sealed partial class RedisImportTests
     [SkippableFact]
     public async Task Expiring_fields_and_the_types_of_modules_are_reported()
     {
-        using RealRedis redis = await RealRedis.StartAsync();
-        Skip.If((await SendAsync(redis.Port, "COMMAND INFO VADD"))[0] == "[$-1]", "REDIS_SERVER is not Redis 8");
+        Skip.If(RealRedis.Version8 is null, "REDIS_8_SERVER names no program");
+        using RealRedis redis = await RealRedis.StartProgramAsync(RealRedis.Version8);
         await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
         await SendAsync(redis.Port, "HSET h a 1 b 2", "HEXPIRE h 999 FIELDS 1 b", "VADD v VALUES 1 1 a", "HSET ok a 1");
 
