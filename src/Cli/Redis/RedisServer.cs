@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Globalization;
 using System.Net.Security;
 using System.Security.Authentication;
@@ -18,6 +19,9 @@ internal sealed class RedisServer : IAsyncDisposable
 
     // A node takes every key up to this length, even if it has to escape each byte.
     private const int SafeKeyBytes = 300;
+
+    private static readonly TimeSpan MaxLoadingTime = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan LoadingCheckPeriod = TimeSpan.FromMilliseconds(100);
 
     private readonly ConnectionMultiplexer _connection;
     private readonly CancellationToken _cancellationToken;
@@ -293,10 +297,30 @@ internal sealed class RedisServer : IAsyncDisposable
             );
         }
 
+        await WaitWhileLoadingAsync();
         int usedCount = (await UsedDatabasesAsync()).DefaultIfEmpty().Max() + 1;
         DatabaseCount = (int)(await SettingAsync("databases") ?? Math.Max(DefaultDatabaseCount, usedCount));
         HasExactExpiry = await KnowsAsync("PEXPIRETIME", "key");
         HasFieldExpiry = await KnowsAsync("HPTTL", "key", "FIELDS", 1, "field");
+    }
+
+    // Redis reads its files after a start. A new cluster elects its masters at the first command.
+    private async Task WaitWhileLoadingAsync()
+    {
+        long began = Stopwatch.GetTimestamp();
+        while (true)
+        {
+            try
+            {
+                await CallAsync(0, "EXISTS", "key");
+                return;
+            }
+            catch (ErrorReplyException error)
+                when (error.Is("LOADING") && Stopwatch.GetElapsedTime(began) < MaxLoadingTime)
+            {
+                await Task.Delay(LoadingCheckPeriod, TimeProvider.System, _cancellationToken);
+            }
+        }
     }
 
     // The version does not tell, because Valkey and Diststore report one of Redis for the sake of clients.
