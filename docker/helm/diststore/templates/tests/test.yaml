@@ -1,5 +1,6 @@
 {{- $name := include "diststore.name" . }}
-# Writes a key by the Redis protocol, reads it by HTTP, and checks the masters. The key expires after five minutes.
+# Writes a key by the Redis protocol, reads it by HTTP, and checks the masters.
+# The test deletes its key. Otherwise an import would refuse the cluster, because it is not empty.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -31,6 +32,7 @@ spec:
           done
           diststore check --nodes {{ .Values.replicas }} --wait 2m
           [[ $(diststore get "$key") == hello ]]
+          diststore delete "$key"
       resources:
         requests: {cpu: 50m, memory: 128Mi}
         limits: {memory: 256Mi}
