@@ -54,9 +54,11 @@ public sealed class DiststoreTestNode : IAsyncDisposable
     /// <summary>Starts a node that also has a Redis port.</summary>
     /// <param name="configure">Changes the options of the ports.</param>
     /// <param name="quotaBytes">The setting <c>Data:MaxBytes</c>.</param>
+    /// <param name="time">The clock by which entries expire, or null for the system's.</param>
     public static Task<DiststoreTestNode> StartWithRedisAsync(
         Action<ServerOptions>? configure = null,
-        long quotaBytes = 0
+        long quotaBytes = 0,
+        TimeProvider? time = null
     )
     {
         var settings = new NodeSettings
@@ -66,7 +68,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             Commands = new CommandEvaluator(),
             CommandThread = new CommandThread(TimeProvider.System, onStuck: Environment.FailFast),
         };
-        return StartAsync(settings, configure, TimeProvider.System, CancellationToken.None);
+        return StartAsync(settings, configure, time ?? TimeProvider.System, CancellationToken.None);
     }
 
     private static async Task<DiststoreTestNode> StartAsync(

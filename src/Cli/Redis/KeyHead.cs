@@ -9,6 +9,6 @@ internal sealed record KeyHead(KeyName Name, string Type, long? ExpiresAt)
     /// <summary>The reply of TYPE for a missing key.</summary>
     public const string NoType = "none";
 
-    /// <summary>The source's estimate of the value's size in bytes. It decides how much is read at once.</summary>
+    /// <summary>The value's size in bytes, for a collection an estimate. It decides how much is read at once.</summary>
     public long SizeBytes { get; init; }
 }

@@ -88,9 +88,15 @@ internal sealed class KeyWalk(RedisServer server, Terminal terminal, string acti
 
     private async Task<KeyHead?> HeadWithSizeAsync(KeyName key)
     {
-        Task<KeyHead?> head = server.HeadAsync(key);
-        Task<RedisResult> size = server.CallAsync(key.Database, "MEMORY", "USAGE", key.Bytes);
-        await Task.WhenAll(head, size);
-        return await head is { } found ? found with { SizeBytes = (long?)await size ?? 0 } : null;
+        if (await server.HeadAsync(key) is not { } head)
+        {
+            return null;
+        }
+
+        RedisResult size =
+            head.Type == "string"
+                ? await server.CallAsync(key.Database, "STRLEN", key.Bytes)
+                : await server.CallAsync(key.Database, "MEMORY", "USAGE", key.Bytes);
+        return head with { SizeBytes = (long?)size ?? 0 };
     }
 }

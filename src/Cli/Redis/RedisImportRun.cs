@@ -7,6 +7,7 @@ namespace Diststore.Cli.Redis;
 internal sealed class RedisImportRun(RedisServer source, RedisServer target, Terminal terminal)
 {
     private const string HowToRepeat = "Repeat the command with --replace";
+    private const int MaxClockLeadSeconds = 5;
 
     // The first version with SET PXAT and XGROUP CREATECONSUMER.
     private static readonly Version OldestTarget = new(6, 2);
@@ -23,22 +24,7 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
     /// <exception cref="CommandFailedException">The import was refused, or a server failed.</exception>
     public async Task<RedisImportOutput> RunAsync()
     {
-        if (target.Version < OldestTarget)
-        {
-            throw Refusal($"{target.Name} is older than Redis {OldestTarget}");
-        }
-
-        if (target.Info("role") == "slave")
-        {
-            throw Refusal($"{target.Name} is a replica; name its master");
-        }
-
-        long existingKeys = (await target.CountKeysAsync()).Values.Sum();
-        if (existingKeys > 0 && !Replaces)
-        {
-            throw Refusal($"{target.Name} is not empty; --replace overwrites or deletes all of its keys");
-        }
-
+        await CheckServersAsync();
         TargetLimits limits = await TargetLimits.ReadAsync(target);
         var import = new RedisImport(source, target, limits, terminal);
         RedisImportOutput expected = await CheckAsync(import, limits);
@@ -69,6 +55,43 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
     }
 
     private static CommandFailedException Refusal(string why) => new(ExitCode.Refused, $"nothing was copied: {why}");
+
+    private async Task CheckServersAsync()
+    {
+        if (target.Version < OldestTarget)
+        {
+            throw Refusal($"{target.Name} is older than Redis {OldestTarget}");
+        }
+
+        if (target.Info("role") == "slave")
+        {
+            throw Refusal($"{target.Name} is a replica; name its master");
+        }
+
+        // Its data can be old or missing, and the comparison would find no difference.
+        if (source.Info("master_link_status") == "down")
+        {
+            throw Refusal($"{source.Name} is a replica that is not in sync; name its master, or promote it");
+        }
+
+        // The target's clock is read first, so a slow reply cannot look like a lead.
+        long leadSeconds = (await target.TimeAsync() - await source.TimeAsync()) / 1000;
+        if (leadSeconds > MaxClockLeadSeconds)
+        {
+            throw Refusal($"keys would expire {leadSeconds:N0} s early by the clock of {target.Name}; set both clocks");
+        }
+
+        bool targetHasKeys = (await target.CountKeysAsync()).Count > 0;
+        if (targetHasKeys && (await source.CountKeysAsync()).Count == 0)
+        {
+            throw Refusal($"{source.Name} is empty, but {target.Name} has keys; check the order of the addresses");
+        }
+
+        if (targetHasKeys && !Replaces)
+        {
+            throw Refusal($"{target.Name} is not empty; --replace overwrites or deletes all of its keys");
+        }
+    }
 
     private async Task<RedisImportOutput> CheckAsync(RedisImport import, TargetLimits limits)
     {

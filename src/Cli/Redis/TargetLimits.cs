@@ -32,18 +32,23 @@ internal sealed class TargetLimits(RedisServer target, long maxStringBytes, long
             return $"the type {key.Type} belongs to a module";
         }
 
+        if (key.Type == "string" && key.SizeBytes > maxStringBytes)
+        {
+            return $"the string has more than {maxStringBytes:N0} bytes (Limits:MaxValueBytes)";
+        }
+
         return key.ExpiresAt > latestExpiry ? $"the key expires in more than {MaxExpiryDays:N0} days" : null;
     }
 
     public string? Check(ValuePart part)
     {
-        if (part.Command == "SET")
+        // XPENDING gives such an entry the idle time -1.
+        if (part.Options is ["IDLE", -1L, ..])
         {
-            bool fits = part.SizeBytes <= maxStringBytes;
-            return fits ? null : $"the string has more than {maxStringBytes:N0} bytes (Limits:MaxValueBytes)";
+            return "XNACK has left a pending entry without a consumer";
         }
 
-        bool isTooLarge = target.IsDiststore && part.SizeBytes > MaxElementBytes;
+        bool isTooLarge = target.IsDiststore && part.Command != "SET" && part.SizeBytes > MaxElementBytes;
         return isTooLarge ? $"an element has more than {MaxElementBytes:N0} bytes" : null;
     }
 

@@ -199,17 +199,51 @@ public sealed partial class RedisImportTests
     }
 
     [SkippableFact]
-    public async Task Expiring_fields_and_the_types_of_modules_are_reported()
+    public async Task An_oversized_string_is_reported_without_reading_it()
+    {
+        using RealRedis redis = await RealRedis.StartAsync();
+        await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
+        await SendAsync(redis.Port, $"SETRANGE string {5 * MiB} x", "ACL SETUSER default -get");
+        AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Refused, "", "(Limits:MaxValueBytes)");
+    }
+
+    [SkippableFact]
+    public async Task Expiring_fields_released_entries_and_the_types_of_modules_are_reported()
     {
         Skip.If(RealRedis.Version8 is null, "REDIS_8_SERVER names no program");
         using RealRedis redis = await RealRedis.StartProgramAsync(RealRedis.Version8);
         await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
         await SendAsync(redis.Port, "HSET h a 1 b 2", "HEXPIRE h 999 FIELDS 1 b", "VADD v VALUES 1 1 a", "HSET ok a 1");
+        await SendAsync(
+            redis.Port,
+            "XADD s 1-1 a b",
+            "XGROUP CREATE s g 0",
+            "XREADGROUP GROUP g ann STREAMS s >",
+            "XNACK s g FAIL IDS 1 1-1"
+        );
 
         CliRun run = await ImportAsync(redis.Port, node.RedisPort, "--force");
 
-        AssertRun(run, ExitCode.Success, "1\t2\t0\n", "has an expiry time:\n  database 0: h\n");
-        AssertRun(run, ExitCode.Success, "1\t2\t0\n", "vectorset belongs to a module:\n  database 0: v\n");
+        AssertRun(run, ExitCode.Success, "1\t3\t0\n", "has an expiry time:\n  database 0: h\n");
+        AssertRun(run, ExitCode.Success, "1\t3\t0\n", "without a consumer:\n  database 0: s\n");
+        AssertRun(run, ExitCode.Success, "1\t3\t0\n", "vectorset belongs to a module:\n  database 0: v\n");
+    }
+
+    [SkippableFact]
+    public async Task The_import_waits_for_a_server_that_is_loading()
+    {
+        using RealRedis redis = await RealRedis.StartAsync(
+            "--enable-debug-command yes --key-load-delay 20000 --loading-process-events-interval-bytes 1024".Split(' ')
+        );
+        await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
+        await SendAsync(redis.Port, "CONFIG SET rdbcompression no", "DEBUG POPULATE 150 key 1024");
+        Task reload = SendAsync(redis.Port, "DEBUG RELOAD");
+        await Eventually.TrueAsync(async () =>
+            (await SendAsync(redis.Port, "INFO persistence"))[0].Contains("\nloading:1", StringComparison.Ordinal)
+        );
+
+        AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Success, "150\t0\t0\n");
+        await reload;
     }
 
     [SkippableFact]
@@ -260,6 +294,37 @@ public sealed partial class RedisImportTests
             AssertRun(await ImportAsync(port, port, "--replace"), ExitCode.Refused, "", "have the same data");
             Assert.Equal(["[a]", ":1"], await SendAsync(port, "LRANGE list 0 -1", "DBSIZE"));
         }
+    }
+
+    [SkippableFact]
+    public async Task Swapped_addresses_do_not_empty_the_server_that_has_the_data()
+    {
+        using RealRedis redis = await RealRedis.StartAsync();
+        await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
+        await SendAsync(redis.Port, "SET a 1");
+
+        CliRun run = await ImportAsync(node.RedisPort, redis.Port, "--replace");
+
+        AssertRun(run, ExitCode.Refused, "", "check the order of the addresses");
+        Assert.Equal(["1"], await SendAsync(redis.Port, "GET a"));
+    }
+
+    [SkippableFact]
+    public async Task A_replica_that_has_lost_its_master_is_no_source()
+    {
+        using RealRedis redis = await RealRedis.StartAsync();
+        await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
+        await SendAsync(redis.Port, "SET a old", $"REPLICAOF 127.0.0.1 {Ports.Free(1, [IPAddress.Loopback])[0]}");
+        AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Refused, "", "not in sync");
+    }
+
+    [SkippableFact]
+    public async Task A_target_whose_clock_would_expire_live_keys_is_refused()
+    {
+        using RealRedis redis = await RealRedis.StartAsync();
+        await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync(time: new AnHourAhead());
+        await SendAsync(redis.Port, "SET session 1 EX 1800");
+        AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Refused, "", "set both clocks");
     }
 
     [SkippableFact]
@@ -423,6 +488,11 @@ public sealed partial class RedisImportTests
     // Matches the times in XINFO STREAM, the figures of Redis' own layout, and those that Redis 8 adds.
     [GeneratedRegex(@" ((radix-tree|idmp|pids|iids)-\w+|nacked-count|seen-time|active-time) :-?\d+| :\d{13}")]
     private static partial Regex TimesAndLayout();
+
+    private sealed class AnHourAhead : TimeProvider
+    {
+        public override DateTimeOffset GetUtcNow() => base.GetUtcNow().AddHours(1);
+    }
 
     private sealed class PausingWriter(Func<Task> beforeComparison) : StringWriter
     {
