@@ -6,7 +6,7 @@
 #   DISTSTORE_IMAGE=IMAGE docker/test.sh                    tries an image that exists
 #
 # It has its own Compose project, and removes its containers and volumes at the exit. If the default ports or the subnet
-# are taken, set the variables of README.md. Needs a Docker engine and Compose 2 or later. Installs curl and Redis.
+# are taken, export the variables of README.md. Needs a Docker engine and Compose 2 or later. Installs curl and Redis.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 project=diststore-test-$$
@@ -34,7 +34,7 @@ await() {
   done
 }
 
-compose() { timeout --foreground 20m "${compose_program[@]}" --project-name "$project" "$@"; }
+compose() { timeout --foreground 20m "${compose_program[@]}" --project-name "$project" --env-file /dev/null "$@"; }
 quietly() { compose "$@" >"$scratch/compose.log" 2>&1 || fail "compose $*: $(tail -n 30 "$scratch/compose.log")"; }
 diststore() { compose --progress quiet run --rm -T diststore "$@"; }
 http() { curl -fsS -m 10 -H "Authorization: Bearer $token" "$gateway$1" "${@:2}"; }
