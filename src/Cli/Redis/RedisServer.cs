@@ -274,7 +274,8 @@ internal sealed class RedisServer : IAsyncDisposable
 
         return new CommandFailedException(
             ExitCode.Unavailable,
-            $"{name} does not answer; check the address, and whether the server needs redis:// or rediss://",
+            $"{name} does not answer; check the address, and whether the server needs redis:// or rediss://. "
+                + "A Sentinel or a Redis in protected mode also refuses the connection",
             exception
         );
     }

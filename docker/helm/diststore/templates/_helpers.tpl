@@ -4,7 +4,7 @@
 {{- end }}
 
 {{- define "diststore.secret" -}}
-{{- .Values.existingSecret | default (include "diststore.name" .) -}}
+{{- .Values.existingSecret | default (include "diststore.name" .) | quote -}}
 {{- end }}
 
 {{- define "diststore.release" -}}
