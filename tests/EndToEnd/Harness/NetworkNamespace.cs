@@ -23,6 +23,8 @@ internal sealed partial class NetworkNamespace : IDisposable
 
     private string Settings => $"/etc/netns/{_name}"; // ip mounts these files over those in /etc
 
+    private string HostsFile => Path.Combine(Settings, "hosts");
+
     /// <summary>The reason why tests cannot use it here, or <see langword="null"/>.</summary>
     public static string? Missing
     {
@@ -54,6 +56,10 @@ internal sealed partial class NetworkNamespace : IDisposable
         var network = new NetworkNamespace(address ?? IPAddress.Loopback);
         Run("ip", "netns", "add", network._name);
         network.Link("set", "lo", "up");
+
+        // ip mounts the file only if it exists when a program starts. Otherwise that program would never see a name.
+        Directory.CreateDirectory(network.Settings);
+        File.Copy("/etc/hosts", network.HostsFile, overwrite: true);
         return network;
     }
 
@@ -74,11 +80,8 @@ internal sealed partial class NetworkNamespace : IDisposable
     }
 
     /// <summary>Sets the host names that programs inside know. Those that run already read them too.</summary>
-    public void Name(IEnumerable<(string Name, IPAddress Address)> hosts)
-    {
-        Directory.CreateDirectory(Settings);
-        File.WriteAllLines(Path.Combine(Settings, "hosts"), hosts.Select(static host => $"{host.Address} {host.Name}"));
-    }
+    public void Name(IEnumerable<(string Name, IPAddress Address)> hosts) =>
+        File.WriteAllLines(HostsFile, hosts.Select(static host => $"{host.Address} {host.Name}"));
 
     /// <summary>Returns the prefix that runs a command on a machine with a host name of its own.</summary>
     public static IReadOnlyList<string> OnHost(string name) =>
@@ -238,10 +241,7 @@ internal sealed partial class NetworkNamespace : IDisposable
     public void Dispose()
     {
         Run("ip", "netns", "del", _name);
-        if (Directory.Exists(Settings))
-        {
-            Directory.Delete(Settings, recursive: true);
-        }
+        Directory.Delete(Settings, recursive: true);
     }
 
     private static Socket NewSocket() =>
