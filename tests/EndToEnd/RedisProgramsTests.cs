@@ -1,6 +1,7 @@
 using System.Net;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
 using StackExchange.Redis;
 using Xunit.Abstractions;
 
@@ -273,7 +274,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
 
     private async Task SkipWithoutAsync(params string[] probe)
     {
-        Skip.IfNot(Servers.HasRedis, "redis-server is not installed");
+        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
         Skip.IfNot(
             (await ChildProcess.RunAsync(servers.Scripts, probe)).ExitCode == 0,
             $"a program or library is not installed: {string.Join(' ', probe)}"
@@ -310,11 +311,9 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         private static readonly TimeSpan InstallDeadline = TimeSpan.FromMinutes(3);
 
         private readonly TempDirectory _directory = new();
-        private ChildProcess? _redis;
+        private RealRedis? _redis;
         private ProcessCluster? _cluster;
         private GatewayProcess? _gateway;
-
-        internal static bool HasRedis => Programs.Find("redis-server") is not null;
 
         /// <summary>A copy of the scripts.</summary>
         internal string Scripts => _directory["scripts"];
@@ -342,33 +341,25 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         /// <inheritdoc/>
         public async Task InitializeAsync()
         {
-            if (!HasRedis)
+            if (RealRedis.Missing is not null)
             {
                 return;
             }
 
             await Folder.CopyAsync(Path.Combine(Programs.Root(), "tests/EndToEnd/Redis"), Scripts);
             NodePackages = InstallNodePackagesAsync(Scripts);
-            int[] ports = Ports.Free(3, [IPAddress.Any]);
-            Redis = new IPEndPoint(IPAddress.Loopback, ports[0]);
-            _redis = ChildProcess.Start(
-                _directory.Path,
-                "redis",
-                ["redis-server", "--bind", "127.0.0.1", "--port", $"{Redis.Port}", "--save", ""]
-            );
-            await Eventually.TrueAsync(
-                () => _redis.Output.Contains("Ready to accept", StringComparison.Ordinal),
-                () => _redis.Tail()
-            );
+            _redis = await RealRedis.StartAsync();
+            Redis = new IPEndPoint(IPAddress.Loopback, _redis.Port);
 
+            int[] ports = Ports.Free(2, [IPAddress.Any]);
             _cluster = await ProcessCluster.StartAsync(
-                new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={ports[1]}"] }
+                new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={ports[0]}"] }
             );
-            Gateway = new IPEndPoint(IPAddress.Loopback, ports[2]);
+            Gateway = new IPEndPoint(IPAddress.Loopback, ports[1]);
             _gateway = await _cluster.StartGatewayAsync($"Redis:Port={Gateway.Port}");
             await _gateway.Http.PutUntilDoneAsync("first", "1", _cluster.Tails);
             ClusterView view = await _cluster.WaitForTwoMastersAsync(_cluster[1], Eventually.Timeout);
-            Node = new IPEndPoint(_cluster.Nodes.Single(node => !view.Masters.Contains(node.Name)).Address, ports[1]);
+            Node = new IPEndPoint(_cluster.Nodes.Single(node => !view.Masters.Contains(node.Name)).Address, ports[0]);
         }
 
         /// <inheritdoc/>

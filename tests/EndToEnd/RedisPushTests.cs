@@ -229,7 +229,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
     // Also waits until the gateway works.
     private async Task<(SiloProcess Primary, SiloProcess Secondary, SiloProcess Third)> RolesAsync()
     {
-        Skip.IfNot(RedisProgramsTests.Servers.HasRedis, "redis-server is not installed");
+        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
         await RedisPeers.AskAsync(servers.Gateway, "SET first 1");
         ClusterView view = await Cluster.WaitForTwoMastersAsync(Cluster[1], Eventually.Timeout);
         return (
