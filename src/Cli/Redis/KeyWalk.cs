@@ -73,8 +73,9 @@ internal sealed class KeyWalk(RedisServer server, Terminal terminal, string acti
     // A page ends before the next one begins. Otherwise a key that the scan repeats could be written twice at once.
     private async Task VisitPagesAsync(Func<KeyName[], Task> visit)
     {
-        _totalKeys = (await server.CountKeysAsync()).Values.Sum();
-        await foreach (KeyName[] page in server.ScanAsync())
+        SortedDictionary<int, long> counts = await server.CountKeysAsync();
+        _totalKeys = counts.Values.Sum();
+        await foreach (KeyName[] page in server.ScanAsync(counts.Keys))
         {
             await visit(page);
         }

@@ -160,10 +160,10 @@ internal sealed class RedisServer : IAsyncDisposable
         return counts;
     }
 
-    /// <summary>Returns all keys in pages. A key can be in several pages, but only once in each.</summary>
-    public async IAsyncEnumerable<KeyName[]> ScanAsync()
+    /// <summary>Returns the keys of these databases in pages. A key can be in several pages, but only once in each.</summary>
+    public async IAsyncEnumerable<KeyName[]> ScanAsync(IEnumerable<int> databases)
     {
-        foreach (int database in (await CountKeysAsync()).Keys)
+        foreach (int database in databases)
         {
             string cursor = "0";
             do
