@@ -153,6 +153,7 @@ internal sealed class FailingStore : IStore
         Action? before = BeforeTryRead;
         BeforeTryRead = null;
         before?.Invoke();
+        Fail(FailsReads);
         return _inner.TryRead(key, out entry);
     }
 

@@ -217,12 +217,15 @@ public sealed class MultiGetTests : IAsyncLifetime
         Assert.Equal("b", Assert.Single(least).Entry!.Key);
     }
 
-    [Fact]
-    public async Task A_store_that_cannot_be_read_gives_no_answer()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_store_that_cannot_be_read_gives_no_answer(bool isStrongFirst)
     {
         await PutAsync("a", 1);
         _store.FailsReads = true;
-        foreach (ReadOptions options in new[] { default, Strong })
+        ReadOptions[] reads = isStrongFirst ? [Strong, default] : [default, Strong];
+        foreach (ReadOptions options in reads)
         {
             MultiGetResult result = await _node
                 .ReadManyAsync(new MultiGetRequest(["a"], options))
