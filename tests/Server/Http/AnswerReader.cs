@@ -14,29 +14,22 @@ internal sealed partial class AnswerReader(Stream stream, bool mayBeHead)
     private const int MaxHeadBytes = 16 * 1024;
 
     private readonly MemoryStream _read = new();
-    private readonly List<int> _statuses = [];
     private int _at;
     private bool _isEnd;
-    private bool _isReset;
 
-    /// <summary>
-    /// Reads until the server says that it closes, or does so; gives the statuses, those of 1xx left out.
-    /// </summary>
-    public async Task<List<int>> ReadAllAsync(CancellationToken deadline)
+    /// <summary>The statuses of the answers so far, without those of 1xx.</summary>
+    public List<int> Statuses { get; } = [];
+
+    /// <summary>True if a read has failed because the server reset the connection.</summary>
+    public bool IsReset { get; private set; }
+
+    /// <summary>Reads until the server says that it closes, or does so.</summary>
+    /// <exception cref="EndOfStreamException">The connection ended within an answer.</exception>
+    public async Task ReadAllAsync(CancellationToken deadline)
     {
-        try
-        {
-            while (await HasAsync(1, deadline) && !await ReadAsync(deadline)) { }
+        while (await HasAsync(1, deadline) && !await ReadAsync(deadline)) { }
 
-            Assert.True(_at == _read.Length, $"after the last answer there came {Rest()}");
-        }
-        catch (EndOfStreamException) when (_isReset)
-        {
-            // A server that closes before it has read all that was sent resets the connection, and the end of what it
-            // answered is lost (RFC 9112, 9.6). No other end may cut an answer.
-        }
-
-        return _statuses;
+        Assert.True(_at == _read.Length, $"after the last answer there came {Rest()}");
     }
 
     // Whether the server closes after this answer.
@@ -47,7 +40,7 @@ internal sealed partial class AnswerReader(Stream stream, bool mayBeHead)
         int status = int.Parse(head[0].AsSpan(9, 3), NumberStyles.None, CultureInfo.InvariantCulture);
         if (status >= 200)
         {
-            _statuses.Add(status);
+            Statuses.Add(status);
         }
 
         ILookup<string, string> headers = head[1..]
@@ -179,7 +172,8 @@ internal sealed partial class AnswerReader(Stream stream, bool mayBeHead)
             catch (IOException e)
                 when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionReset })
             {
-                _isEnd = _isReset = true;
+                _isEnd = true;
+                IsReset = true;
             }
         }
 

@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using System.Text;
 using CsCheck;
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Http.Requests;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 using Xunit.Abstractions;
@@ -63,8 +64,8 @@ public sealed class NoiseTests(ITestOutputHelper output)
     private static readonly byte[] Last =
         "GET /health/live HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"u8.ToArray();
 
-    // More than any body may have that was announced.
-    private static readonly byte[] Filler = new byte[(3 * MaxValueBytes) + (65 * 1024)];
+    // Completes the longest body that a route accepts. The rest is too long for a request line, so the server closes.
+    private static readonly byte[] Filler = new byte[JsonBody.MaxBytes + (64 * 1024)];
 
     private static Gen<byte[]> Noise { get; } =
         Gen.OneOf(
@@ -328,6 +329,22 @@ public sealed class NoiseTests(ITestOutputHelper output)
         }
     }
 
+    // The random inputs rarely announce a long body on a route that accepts it.
+    [Theory]
+    [InlineData("HTTP/1.0", 70_000)]
+    [InlineData("HTTP/1.1", JsonBody.MaxBytes)]
+    public async Task A_long_body_of_zeros_is_refused_as_invalid_JSON(string version, int length)
+    {
+        await using TestServer server = await StartAsync();
+        string head =
+            $"POST /v1/read {version}\r\nHost: x\r\nAuthorization: Bearer t\r\n"
+            + $"Content-Length: {length}\r\nContent-Type: application/json\r\n\r\n";
+
+        List<int> statuses = await SendAsync(server.Port, Bytes(head));
+
+        Assert.Equal(400, statuses[0]);
+    }
+
     private static async Task<TestServer> StartAsync()
     {
         TestServer server = await TestServer.StartAsync(static options =>
@@ -345,9 +362,9 @@ public sealed class NoiseTests(ITestOutputHelper output)
         using var client = new TcpClient { LingerState = new LingerOption(true, 0) }; // leaves no port waiting behind
         await client.ConnectAsync(IPAddress.Loopback, port, deadline.Token);
         NetworkStream stream = client.GetStream();
-        Task<List<int>> statuses = new AnswerReader(stream, mayBeHead: Contains(input, "head")).ReadAllAsync(
-            deadline.Token
-        );
+        var reader = new AnswerReader(stream, mayBeHead: Contains(input, "head"));
+        Task reading = reader.ReadAllAsync(deadline.Token);
+        bool hasWriteFailed = false;
         try
         {
             await stream.WriteAsync((byte[])[.. input, .. Last], deadline.Token);
@@ -355,10 +372,10 @@ public sealed class NoiseTests(ITestOutputHelper output)
             {
                 // Not at once: if bytes are left over when the server closes, the client can lose the end of a long
                 // answer.
-                await ((Task)statuses)
+                await reading
                     .WaitAsync(Patience, deadline.Token)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                if (!statuses.IsCompleted)
+                if (!reading.IsCompleted)
                 {
                     await stream.WriteAsync(Filler, deadline.Token);
                 }
@@ -366,10 +383,21 @@ public sealed class NoiseTests(ITestOutputHelper output)
         }
         catch (IOException)
         {
-            // It has closed already; what it said before that is there to be read.
+            // The server has closed already. Its earlier answers can still be read.
+            hasWriteFailed = true;
         }
 
-        return await statuses;
+        try
+        {
+            await reading;
+        }
+        catch (EndOfStreamException) when (reader.IsReset || hasWriteFailed)
+        {
+            // If a server closes before it has read everything, it resets the connection, and the end of its answer is
+            // lost (RFC 9112, 9.6). The socket reports a reset only once, to the reader or to the writer.
+        }
+
+        return reader.Statuses;
     }
 
     private static string Framed(string body, BodyKind kind) =>
