@@ -15,7 +15,7 @@ namespace Diststore.Server.Redis;
 /// </summary>
 /// <param name="connection">The connection.</param>
 /// <param name="stats">Counts the sent bytes below TLS, as the socket does.</param>
-/// <param name="receipts">Knows when a command of any client has failed.</param>
+/// <param name="receipts">Knows when any client has had a failure.</param>
 /// <param name="time">The clock.</param>
 internal sealed class Acknowledgements(
     ConnectionContext connection,
@@ -45,11 +45,13 @@ internal sealed class Acknowledgements(
     private TaskCompletionSource<bool>? _unsent; // for the replies that are not being sent yet
     private TaskCompletionSource<NextStep>? _nextStep; // for the replies that were sent since the last input
     private Task _checking = Task.CompletedTask; // ends when all replies that were sent have their result
+    private long? _lastPopAt; // the timestamp of the last send with elements
 
     private enum NextStep
     {
         None,
         Command,
+        Close,
         CutOff,
     }
 
@@ -83,40 +85,49 @@ internal sealed class Acknowledgements(
     public Task EndAsync(bool isCutOff)
     {
         _unsent?.SetResult(false);
-        _nextStep?.SetResult(isCutOff ? NextStep.CutOff : NextStep.None);
+        _nextStep?.SetResult(isCutOff ? NextStep.CutOff : NextStep.Close);
         return _checking;
     }
 
     private async Task CheckAsync(Task sending, TaskCompletionSource<bool> result, Task<NextStep> next, Task earlier)
     {
+        long? previousPopAt = _lastPopAt;
+        _lastPopAt = time.GetTimestamp();
         await sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         long sentBytes = stats.SentBytes;
         bool isTaken = !connection.ConnectionClosed.IsCancellationRequested;
         long began = time.GetTimestamp();
+        long waitingSince = began;
         bool? hasArrived = sending.IsCompletedSuccessfully ? null : false;
         while (hasArrived is null && time.GetElapsedTime(began) < Receipts.Lifetime)
         {
+            waitingSince = time.GetTimestamp(); // so a pause during this delay counts, but a slow transfer does not
             await Task.Delay(CheckPeriod, time);
             hasArrived = HasArrived(sentBytes, ifUnknowable: isTaken);
         }
 
-        result.SetResult(hasArrived == true && await HasTakenOverAsync(next, began));
+        result.SetResult(hasArrived == true && await HasTakenOverAsync(next, began, waitingSince, previousPopAt));
         await earlier;
     }
 
-    private async Task<bool> HasTakenOverAsync(Task<NextStep> next, long sentAt)
+    private async Task<bool> HasTakenOverAsync(Task<NextStep> next, long sentAt, long waitingSince, long? previousPopAt)
     {
-        long began = time.GetTimestamp();
         await ((Task)next).WaitAsync(HoldTime, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         NextStep step = next.IsCompleted ? await next : NextStep.None;
-        if (step != NextStep.None)
+        if (step is NextStep.Command or NextStep.CutOff)
         {
             return step == NextStep.Command;
         }
 
         // After an earlier failure, the client may have been ending already, and has never read the reply.
         bool hasFailure = receipts.HasFailureWithin(time.GetElapsedTime(sentAt) + HoldTime);
-        return !hasFailure && time.GetElapsedTime(began) < MaxHoldTime;
+        if (step == NextStep.Close && previousPopAt is { } busySince)
+        {
+            // A busy worker notices a failure only after its previous job, and may have sent this pop by then.
+            hasFailure |= receipts.HasFailureWithin(time.GetElapsedTime(busySince));
+        }
+
+        return !hasFailure && time.GetElapsedTime(waitingSince) < MaxHoldTime;
     }
 
     // Returns null if the acknowledgement can still come.

@@ -20,6 +20,9 @@ public sealed class ReceiptTests
 {
     private const int Dropped = 69; // event id of the log
 
+    // The period of the checks for an acknowledgement, and the time for which receipts are collected.
+    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(25);
+
     [Fact]
     public async Task The_elements_of_a_dead_process_go_back_to_their_ends_also_after_a_delete_and_in_a_full_store()
     {
@@ -171,18 +174,11 @@ public sealed class ReceiptTests
                 return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
             },
         });
-        Task FireUntilAsync(Func<Task<bool>> condition) =>
-            Eventually.TrueAsync(() =>
-            {
-                time.FireAll(TimeSpan.FromMilliseconds(25));
-                return condition();
-            });
-
         using Wire popping = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
         string id = (await popping.SendAsync("CLIENT ID", "RPUSH k a", "BLPOP k 0"))[0][1..];
         Assert.StartsWith(writeFails ? "-UNKNOWN" : ":1", await other.AskAsync("HSET unacked a 1"));
-        await FireUntilAsync(() => Task.FromResult(time.HasTimer(Acknowledgements.HoldTime)));
+        await WaitUntilHeldAsync(time);
         Assert.Single(await server.ReceiptsAsync());
 
         switch (worker)
@@ -202,8 +198,76 @@ public sealed class ReceiptTests
                 break;
         }
 
-        await FireUntilAsync(async () => await server.ReceiptsAsync() is []);
+        await WaitUntilSettledAsync(server, time);
         Assert.Equal(left, await other.AskAsync("LRANGE k 0 -1"));
+    }
+
+    // A failover disconnects subscribers, even if no command fails. Celery then closes its other connections, without
+    // reading the reply of its pop. A busy worker does that only after its job.
+    [Theory]
+    [InlineData("disconnect, pop, close", "[a b c]")]
+    [InlineData("pop, disconnect, close", "[a b c]")]
+    [InlineData("pop, work, disconnect, idle, pop, close", "[b c]")]
+    [InlineData("pop, work, disconnect, idle, pop, work", "[c]")]
+    [InlineData("disconnect, idle, pop, work, pop, close", "[c]")]
+    public async Task A_job_returns_if_its_worker_may_have_closed_because_its_subscriber_was_disconnected(
+        string steps,
+        string left
+    )
+    {
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(portTime: time);
+        using Wire worker = await server.ConnectAsync();
+        using Wire subscriber = await server.ConnectAsync();
+        using Wire producer = await server.ConnectAsync();
+        await subscriber.AskAsync("SUBSCRIBE control");
+        await producer.AskAsync("RPUSH k a b c");
+
+        foreach (string step in steps.Split(", "))
+        {
+            switch (step)
+            {
+                case "pop":
+                    await worker.AskAsync("BLPOP k 0");
+                    await WaitUntilHeldAsync(time);
+                    break;
+                case "work":
+                    await time.FireAsync(Acknowledgements.HoldTime);
+                    await WaitUntilSettledAsync(server, time);
+                    break;
+                case "disconnect":
+                    server.Backend.Sessions.Values.Single(static session => session.IsListening).Mailbox!.Close();
+                    Assert.Null(await subscriber.ReadAsync());
+                    break;
+                case "idle":
+                    time.Advance(2 * Acknowledgements.HoldTime);
+                    break;
+                default:
+                    worker.Dispose();
+                    await WaitUntilSettledAsync(server, time);
+                    break;
+            }
+        }
+
+        Assert.Equal(left, await producer.AskAsync("LRANGE k 0 -1"));
+    }
+
+    [Fact]
+    public async Task A_job_returns_if_the_node_is_paused_right_after_the_reply_and_the_worker_closes()
+    {
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(portTime: time);
+        using Wire worker = await server.ConnectAsync();
+        using Wire producer = await server.ConnectAsync();
+        await producer.AskAsync("RPUSH k a");
+        await worker.AskAsync("BLPOP k 0");
+        await Eventually.TrueAsync(() => time.HasTimer(Tick));
+
+        time.Advance(2 * Acknowledgements.HoldTime);
+        worker.Dispose();
+
+        await WaitUntilSettledAsync(server, time);
+        Assert.Equal("[a]", await producer.AskAsync("LRANGE k 0 -1"));
     }
 
     [Fact]
@@ -226,11 +290,7 @@ public sealed class ReceiptTests
         Assert.Equal("+OK", await client.ReadAsync());
         Assert.Equal(Count, (await server.ReceiptsAsync()).Length);
 
-        await Eventually.TrueAsync(async () =>
-        {
-            time.FireAll(TimeSpan.FromMilliseconds(25));
-            return await server.ReceiptsAsync() is [];
-        });
+        await WaitUntilSettledAsync(server, time);
 
         Assert.Equal(1, deletions);
         Assert.Empty(await server.KeysAsync());
@@ -280,4 +340,19 @@ public sealed class ReceiptTests
         using Wire client = await server.ConnectAsync();
         Assert.Equal(left, await client.AskAsync("LRANGE k 0 -1"));
     }
+
+    // Waits until the client's machine has acknowledged the reply, and the node waits for the client's next command.
+    private static Task WaitUntilHeldAsync(TestTime time) =>
+        Eventually.TrueAsync(() =>
+        {
+            time.FireAll(Tick);
+            return time.HasTimer(Acknowledgements.HoldTime);
+        });
+
+    private static Task WaitUntilSettledAsync(TestServer server, TestTime time) =>
+        Eventually.TrueAsync(async () =>
+        {
+            time.FireAll(Tick);
+            return await server.ReceiptsAsync() is [];
+        });
 }
