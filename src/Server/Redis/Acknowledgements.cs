@@ -38,7 +38,7 @@ internal sealed class Acknowledgements(
 
     private static readonly TimeSpan CheckPeriod = TimeSpan.FromMilliseconds(25);
 
-    // If the wait has taken longer, this process was paused, and the client's write may have timed out.
+    // If a wait has taken longer, this process was paused, and the client's write may have timed out.
     private static readonly TimeSpan MaxHoldTime = HoldTime + TimeSpan.FromSeconds(1);
 
     private readonly Socket? _socket = connection.Features.Get<IConnectionSocketFeature>()?.Socket;
@@ -97,21 +97,23 @@ internal sealed class Acknowledgements(
         long sentBytes = stats.SentBytes;
         bool isTaken = !connection.ConnectionClosed.IsCancellationRequested;
         long began = time.GetTimestamp();
-        long waitingSince = began;
+        bool wasPaused = false;
         bool? hasArrived = sending.IsCompletedSuccessfully ? null : false;
         while (hasArrived is null && time.GetElapsedTime(began) < Receipts.Lifetime)
         {
-            waitingSince = time.GetTimestamp(); // so a pause during this delay counts, but a slow transfer does not
+            long delayedAt = time.GetTimestamp();
             await Task.Delay(CheckPeriod, time);
+            wasPaused |= time.GetElapsedTime(delayedAt) >= MaxHoldTime;
             hasArrived = HasArrived(sentBytes, ifUnknowable: isTaken);
         }
 
-        result.SetResult(hasArrived == true && await HasTakenOverAsync(next, began, waitingSince, previousPopAt));
+        result.SetResult(hasArrived == true && await HasTakenOverAsync(next, began, previousPopAt ?? began, wasPaused));
         await earlier;
     }
 
-    private async Task<bool> HasTakenOverAsync(Task<NextStep> next, long sentAt, long waitingSince, long? previousPopAt)
+    private async Task<bool> HasTakenOverAsync(Task<NextStep> next, long sentAt, long previousPopAt, bool wasPaused)
     {
+        long began = time.GetTimestamp();
         await ((Task)next).WaitAsync(HoldTime, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         NextStep step = next.IsCompleted ? await next : NextStep.None;
         if (step is NextStep.Command or NextStep.CutOff)
@@ -119,15 +121,15 @@ internal sealed class Acknowledgements(
             return step == NextStep.Command;
         }
 
-        // After an earlier failure, the client may have been ending already, and has never read the reply.
-        bool hasFailure = receipts.HasFailureWithin(time.GetElapsedTime(sentAt) + HoldTime);
-        if (step == NextStep.Close && previousPopAt is { } busySince)
+        if (wasPaused || time.GetElapsedTime(began) >= MaxHoldTime)
         {
-            // A busy worker notices a failure only after its previous job, and may have sent this pop by then.
-            hasFailure |= receipts.HasFailureWithin(time.GetElapsedTime(busySince));
+            return false;
         }
 
-        return !hasFailure && time.GetElapsedTime(waitingSince) < MaxHoldTime;
+        // After an earlier failure, the client may have been ending already, and has never read the reply. A busy
+        // worker notices a failure only after its previous job, and then closes.
+        long since = step == NextStep.Close ? previousPopAt : sentAt;
+        return !receipts.HasFailureWithin(time.GetElapsedTime(since) + HoldTime);
     }
 
     // Returns null if the acknowledgement can still come.

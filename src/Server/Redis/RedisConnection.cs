@@ -297,12 +297,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public Task<bool> ConfirmRepliesAsync() => _acknowledgements.ConfirmAsync();
 
-    public void Disconnect()
-    {
-        // If its subscriber is disconnected, Celery closes its other connections, and never reads the reply of its pop.
-        _services.Backend.Receipts.OnFailure();
+    public void Disconnect() =>
         ThreadPool.UnsafeQueueUserWorkItem(static connection => connection.Abort(), _connection, preferLocal: false);
-    }
 
     public async ValueTask YieldAsync() => await _services.Scheduler.Yield();
 

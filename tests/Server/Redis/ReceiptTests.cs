@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Server.Connections;
 using Diststore.Server.Redis;
 using Diststore.Server.Redis.Blocking;
@@ -208,6 +209,7 @@ public sealed class ReceiptTests
     [InlineData("disconnect, pop, close", "[a b c]")]
     [InlineData("pop, disconnect, close", "[a b c]")]
     [InlineData("pop, work, disconnect, idle, pop, close", "[b c]")]
+    [InlineData("disconnect, pop, work, idle, pop, close", "[a b c]")]
     [InlineData("pop, work, disconnect, idle, pop, work", "[c]")]
     [InlineData("disconnect, idle, pop, work, pop, close", "[c]")]
     public async Task A_job_returns_if_its_worker_may_have_closed_because_its_subscriber_was_disconnected(
@@ -216,7 +218,12 @@ public sealed class ReceiptTests
     )
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(portTime: time);
+        var poll = new TaskCompletionSource<MessageReply>();
+        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
+        {
+            OnExchange = async request =>
+                request.Kind == MessageRequestKind.Poll ? await poll.Task : await node.ExchangeAsync(request),
+        });
         using Wire worker = await server.ConnectAsync();
         using Wire subscriber = await server.ConnectAsync();
         using Wire producer = await server.ConnectAsync();
@@ -236,8 +243,9 @@ public sealed class ReceiptTests
                     await WaitUntilSettledAsync(server, time);
                     break;
                 case "disconnect":
-                    server.Backend.Sessions.Values.Single(static session => session.IsListening).Mailbox!.Close();
+                    poll.SetResult(new MessageReply(MessageOutcome.Gap));
                     Assert.Null(await subscriber.ReadAsync());
+                    time.Advance(Tick);
                     break;
                 case "idle":
                     time.Advance(2 * Acknowledgements.HoldTime);

@@ -36,7 +36,7 @@ internal sealed class ReceiptSender
     public string NewId(int database) =>
         $"{Receipts.IdPrefixOf(database)}{_processId:N}.{Interlocked.Increment(ref _lastAttempt):x}";
 
-    /// <summary>Called when the cluster has failed a command of any client, or a client is disconnected.</summary>
+    /// <summary>Called when the cluster has failed a command of any client, or the link of subscribers.</summary>
     public void OnFailure() => Volatile.Write(ref _lastFailureAt, _cluster.Time.GetTimestamp());
 
     /// <summary>Returns true if the last such failure is more recent than a time.</summary>

@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Diststore.Core.Model.Protocol;
+using Diststore.Server.Redis.Blocking;
 using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Sentinel;
@@ -46,6 +47,7 @@ internal readonly record struct Unsubscribed(string? Name, int Remaining);
 internal sealed partial class MessageRouter(
     ClusterCalls cluster,
     PushMessages pushes,
+    ReceiptSender receipts,
     IMessageBus bus,
     Guid publisherId
 )
@@ -382,6 +384,8 @@ internal sealed partial class MessageRouter(
 
         if (subscribers.Length > 0 && !cluster.Stopping.IsCancellationRequested)
         {
+            // If Celery loses its subscriber, it closes all connections, and never reads the reply of its blocking pop.
+            receipts.OnFailure();
             LogDisconnected(cluster.Logger, subscribers.Length, reason);
         }
 

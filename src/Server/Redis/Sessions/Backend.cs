@@ -34,7 +34,7 @@ internal sealed class Backend
         Guid processId = RandomIds.Create(random);
         Receipts = new ReceiptSender(Cluster, Runs, processId);
         Waiters = new Waiters(time);
-        Messages = new MessageRouter(Cluster, Pushes, (IMessageBus)store, processId);
+        Messages = new MessageRouter(Cluster, Pushes, Receipts, (IMessageBus)store, processId);
         Tracker = new KeyTracker(Cluster, Pushes, Messages, Waiters);
         Announcer = new PrimaryAnnouncer(this);
         Random = random;
