@@ -7,12 +7,13 @@ using Xunit.Abstractions;
 namespace Diststore.EndToEnd.Tests;
 
 /// <summary>
-/// Runs producers and workers of three job queues at each of three nodes, while nodes are killed and paused. Every job
-/// whose enqueue was acknowledged must run. <c>DISTSTORE_JOBS</c> sets the number of jobs of each queue.
+/// Runs producers and workers of a job queue at each of three nodes, while nodes are killed and paused. Every job whose
+/// enqueue was acknowledged must run. <c>DISTSTORE_JOBS</c> sets the number of jobs. Each queue has its own cluster,
+/// because the failed commands of one queue would keep the receipts of the others, and so hide their losses.
 /// <para>
 /// The scripts are in the folder <c>Redis</c>. Their arguments are <c>produce</c> or <c>work</c>, an address, a port,
-/// the number of jobs, and the jobs per second. They append the id of each job to the files <c>NAME.acknowledged</c>
-/// and <c>NAME.ran</c>. After an error, a producer goes on with a new id.
+/// the number of jobs, and the jobs per second. They append the id of each job to the files <c>acknowledged</c> and
+/// <c>ran</c>. After an error, a producer goes on with a new id.
 /// </para>
 /// </summary>
 [Trait("Category", "nightly")]
@@ -20,8 +21,9 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
 {
     private const int Nodes = 3;
     private const int WorkersPerNode = 2;
+    private const int MaxDescribedJobs = 10;
 
-    // Of each producer. Otherwise the fastest queue would be done after a few faults.
+    // Of each producer. Otherwise a fast queue would be done after a few faults.
     private const int JobsPerSecond = 30;
 
     private static readonly TimeSpan FaultInterval = TimeSpan.FromSeconds(10);
@@ -32,13 +34,6 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
     // Celery looks for tasks that were taken but not acknowledged only every 100 s.
     private static readonly TimeSpan MaxStandstill = TimeSpan.FromSeconds(130);
 
-    private static readonly JobQueue[] Queues =
-    [
-        new("sidekiq", ["ruby", "sidekiq-faults.rb"]),
-        new("celery", [RedisProgramsTests.Python, "celery-faults.py"]),
-        new("bullmq", ["node", "bullmq-faults.js"]),
-    ];
-
     private readonly TempDirectory _directory = new();
     private readonly List<ChildProcess> _producers = [];
     private readonly List<ChildProcess> _workers = [];
@@ -48,7 +43,23 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
     private string Scripts => _directory["scripts"];
 
     [SkippableFact]
-    public async Task Every_acknowledged_job_runs_while_nodes_are_killed_and_paused()
+    public Task Every_acknowledged_job_of_Sidekiq_runs() => RunAsync(["ruby", "sidekiq-faults.rb"]);
+
+    [SkippableFact]
+    public Task Every_acknowledged_job_of_Celery_runs() => RunAsync([RedisProgramsTests.Python, "celery-faults.py"]);
+
+    [SkippableFact]
+    public Task Every_acknowledged_job_of_BullMQ_runs() => RunAsync(["node", "bullmq-faults.js"]);
+
+    /// <inheritdoc/>
+    public void Dispose()
+    {
+        _producers.ForEach(static producer => producer.Dispose());
+        _workers.ForEach(static worker => worker.Dispose());
+        _directory.Dispose();
+    }
+
+    private async Task RunAsync(string[] command)
     {
         await InstallAsync();
         int port = Ports.Free(1, [IPAddress.Any])[0];
@@ -57,10 +68,10 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
         );
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
         int jobs = LongRun.Number("DISTSTORE_JOBS", 20_000);
-        StartClients(cluster, port, jobsPerProducer: (jobs + Nodes - 1) / Nodes);
+        StartClients(command, cluster, port, jobsPerProducer: (jobs + Nodes - 1) / Nodes);
 
         // Sidekiq ends if it cannot connect at its start.
-        await Eventually.TrueAsync(() => Queues.All(queue => Ids(queue, "ran").Length > JobsPerSecond), Tails);
+        await Eventually.TrueAsync(() => Ids("ran").Length > JobsPerSecond, Tails);
         var clock = Stopwatch.StartNew();
         int faults = 0;
         while (_producers.Exists(static producer => !producer.HasExited) && IsProgressing())
@@ -70,27 +81,18 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
         }
 
         output.WriteLine($"{(faults + 1) / 2} kills and {faults / 2} pauses in {clock.Elapsed.TotalSeconds:0} s");
-        while (Queues.Any(queue => Lost(queue).Length > 0) && IsProgressing())
+        while (Lost().Length > 0 && IsProgressing())
         {
             await Task.Delay(TimeSpan.FromSeconds(1)); // polls: the workers are other processes
         }
 
-        string[] counts = [.. Queues.Select(Count)];
-        Array.ForEach(counts, output.WriteLine);
-        Assert.True(Queues.All(queue => Lost(queue).Length == 0), $"{string.Join("; ", counts)}\n{Tails()}");
+        output.WriteLine(Count());
+        Assert.True(Lost().Length == 0, $"{Count()}\n{DescribeLost()}\n{Tails()}");
         Assert.All(_producers, static producer =>
             Assert.True(producer is { HasExited: true, ExitCode: 0 }, producer.Tail())
         );
         Assert.All(_workers, static worker => Assert.False(worker.HasExited, $"{worker.LogFile}:\n{worker.Tail()}"));
-        Assert.All(Queues, queue => Assert.InRange(Ids(queue, "acknowledged").Length, jobs, jobs + Nodes));
-    }
-
-    /// <inheritdoc/>
-    public void Dispose()
-    {
-        _producers.ForEach(static producer => producer.Dispose());
-        _workers.ForEach(static worker => worker.Dispose());
-        _directory.Dispose();
+        Assert.InRange(Ids("acknowledged").Length, jobs, jobs + Nodes);
     }
 
     // Kills and pauses alternate. Two faults hit the primary, two the secondary, and two the third node.
@@ -129,30 +131,23 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
         Assert.True(exitCode == 0, printed);
     }
 
-    private void StartClients(ProcessCluster cluster, int port, int jobsPerProducer)
+    private void StartClients(string[] command, ProcessCluster cluster, int port, int jobsPerProducer)
     {
-        foreach (JobQueue queue in Queues)
+        foreach (SiloProcess node in cluster.Nodes)
         {
-            foreach (SiloProcess node in cluster.Nodes)
-            {
-                string[] arguments = [$"{node.Address}", $"{port}", $"{jobsPerProducer}", $"{JobsPerSecond}"];
-                ChildProcess Start(string role, int number) =>
-                    ChildProcess.Start(
-                        Scripts,
-                        $"{queue.Name}-{node.Name}-{role}-{number}",
-                        [.. queue.Command, role, .. arguments]
-                    );
+            string[] arguments = [$"{node.Address}", $"{port}", $"{jobsPerProducer}", $"{JobsPerSecond}"];
+            ChildProcess Start(string role, int number) =>
+                ChildProcess.Start(Scripts, $"{node.Name}-{role}-{number}", [.. command, role, .. arguments]);
 
-                _workers.AddRange(Enumerable.Range(1, WorkersPerNode).Select(number => Start("work", number)));
-                _producers.Add(Start("produce", 1));
-            }
+            _workers.AddRange(Enumerable.Range(1, WorkersPerNode).Select(number => Start("work", number)));
+            _producers.Add(Start("produce", 1));
         }
     }
 
     // Returns false if no job has run for too long.
     private bool IsProgressing()
     {
-        long bytes = Queues.Sum(queue => new FileInfo(Path.Combine(Scripts, $"{queue.Name}.ran")).Length);
+        long bytes = new FileInfo(Path.Combine(Scripts, "ran")).Length;
         if (bytes > _recordedBytes)
         {
             _recordedBytes = bytes;
@@ -162,20 +157,33 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
         return _standstill.Elapsed < MaxStandstill;
     }
 
-    private string[] Ids(JobQueue queue, string kind)
+    private string[] Ids(string name)
     {
-        string file = Path.Combine(Scripts, $"{queue.Name}.{kind}");
+        string file = Path.Combine(Scripts, name);
         return File.Exists(file) ? File.ReadAllLines(file) : [];
     }
 
-    private string[] Lost(JobQueue queue) => [.. Ids(queue, "acknowledged").Except(Ids(queue, "ran"))];
+    private string[] Lost() => [.. Ids("acknowledged").Except(Ids("ran"))];
 
-    private string Count(JobQueue queue)
+    private string Count()
     {
-        string[] ran = Ids(queue, "ran");
+        string[] ran = Ids("ran");
         int duplicates = ran.Length - ran.Distinct().Count();
-        int acknowledged = Ids(queue, "acknowledged").Length;
-        return $"{queue.Name}: {acknowledged} acknowledged, {Lost(queue).Length} lost, {duplicates} duplicates";
+        return $"{Ids("acknowledged").Length} acknowledged, {Lost().Length} lost, {duplicates} duplicates";
+    }
+
+    // Returns the first lost jobs, with the workers' log lines about them. A framework may have given up on a job.
+    private string DescribeLost()
+    {
+        string[] logged = [.. _workers.SelectMany(static worker => worker.Output.Split('\n'))];
+        List<string> lines = [];
+        foreach (string id in Lost().Take(MaxDescribedJobs))
+        {
+            lines.Add($"lost: {id}");
+            lines.AddRange(logged.Where(line => line.Contains($"{id} ", StringComparison.Ordinal)));
+        }
+
+        return string.Join('\n', lines);
     }
 
     private string Tails() =>
@@ -183,6 +191,4 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
             '\n',
             _workers.Select(static worker => $"--- {Path.GetFileName(worker.LogFile)}\n{worker.Tail(4)}")
         );
-
-    private sealed record JobQueue(string Name, string[] Command);
 }

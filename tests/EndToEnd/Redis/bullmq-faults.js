@@ -15,7 +15,7 @@ async function produce() {
     const id = `${host}/${attempt}`;
     try {
       await queue.add('record', id, { removeOnComplete: true });
-      appendFileSync('bullmq.acknowledged', `${id}\n`);
+      appendFileSync('acknowledged', `${id}\n`);
       acknowledged++;
     } catch (error) {
       report(error);
@@ -26,8 +26,12 @@ async function produce() {
 }
 
 if (role === 'work') {
-  const record = async job => appendFileSync('bullmq.ran', `${job.data}\n`);
-  new Worker('faults', record, { connection, concurrency: 5 }).on('error', report);
+  const record = async job => appendFileSync('ran', `${job.data}\n`);
+
+  // A job stalls if the reply that has it dies with a node. By default, the second stall fails the job without a run.
+  const worker = new Worker('faults', record, { connection, concurrency: 5, maxStalledCount: 10 });
+  worker.on('error', report);
+  worker.on('failed', (job, error) => console.log(`${job?.data} has failed: ${error.message}`));
 } else {
   await produce();
 }

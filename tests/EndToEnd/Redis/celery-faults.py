@@ -21,7 +21,7 @@ def append(name, line):
 
 @app.task
 def record(id):
-    append("celery.ran", id)
+    append("ran", id)
 
 
 def produce():
@@ -37,7 +37,7 @@ def produce():
             print(repr(error), flush=True)
             time.sleep(0.2)
         else:
-            append("celery.acknowledged", id)
+            append("acknowledged", id)
             acknowledged += 1
 
 

@@ -7,7 +7,7 @@ Sidekiq.logger.level = :warn
 class Record
   include Sidekiq::Worker
 
-  def perform(id) = File.write("sidekiq.ran", "#{id}\n", mode: "a")
+  def perform(id) = File.write("ran", "#{id}\n", mode: "a")
 end
 
 return if Sidekiq.server?
@@ -23,7 +23,7 @@ jobs.to_i.times do |number|
   begin
     id = "#{host}/#{attempt += 1}"
     Record.perform_async(id)
-    File.write("sidekiq.acknowledged", "#{id}\n", mode: "a")
+    File.write("acknowledged", "#{id}\n", mode: "a")
   rescue Redis::BaseError => error
     puts error.message
     sleep 0.2
