@@ -13,7 +13,7 @@ namespace Diststore.EndToEnd.Tests;
 /// <para>
 /// The scripts are in the folder <c>Redis</c>. Their arguments are <c>produce</c> or <c>work</c>, an address, a port,
 /// the number of jobs, and the jobs per second. They append the id of each job to the files <c>acknowledged</c> and
-/// <c>ran</c>. After an error, a producer goes on with a new id.
+/// <c>ran</c>. After an error, a producer goes on with a new id. A worker appends its process id to <c>started</c>.
 /// </para>
 /// </summary>
 [Trait("Category", "nightly")]
@@ -71,6 +71,7 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
         StartClients(command, cluster, port, jobsPerProducer: (jobs + Nodes - 1) / Nodes);
 
         // Sidekiq ends if it cannot connect at its start.
+        await Eventually.TrueAsync(() => Ids("started").Length >= _workers.Count, Tails);
         await Eventually.TrueAsync(() => Ids("ran").Length > JobsPerSecond, Tails);
         var clock = Stopwatch.StartNew();
         int faults = 0;

@@ -14,7 +14,7 @@ async function produce() {
     await sleep(Math.max(began + acknowledged * 1000 / perSecond - Date.now(), 0));
     const id = `${host}/${attempt}`;
     try {
-      await queue.add('record', id, { removeOnComplete: true });
+      await queue.add('record', id, { attempts: 3, removeOnComplete: true });
       appendFileSync('acknowledged', `${id}\n`);
       acknowledged++;
     } catch (error) {
@@ -32,6 +32,7 @@ if (role === 'work') {
   const worker = new Worker('faults', record, { connection, concurrency: 5, maxStalledCount: 10 });
   worker.on('error', report);
   worker.on('failed', (job, error) => console.log(`${job?.data} has failed: ${error.message}`));
+  appendFileSync('started', `${process.pid}\n`);
 } else {
   await produce();
 }

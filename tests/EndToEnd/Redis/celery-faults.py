@@ -44,6 +44,7 @@ def produce():
 # A worker ends if one of its writes gets UNKNOWN. It then starts again, as it would under a service manager.
 def work():
     options = ["--pool=solo", "--without-mingle", "--without-gossip", "--without-heartbeat"]
+    append("started", os.getpid())
     try:
         app.worker_main(["--quiet", "worker", *options])
     finally:

@@ -10,6 +10,9 @@ class Record
   def perform(id) = File.write("ran", "#{id}\n", mode: "a")
 end
 
+Sidekiq.configure_server do |config|
+  config.on(:startup) { File.write("started", "#{Process.pid}\n", mode: "a") }
+end
 return if Sidekiq.server?
 
 role, host, port, jobs, per_second = ARGV
