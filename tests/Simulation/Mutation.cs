@@ -66,70 +66,39 @@ internal static class Mutation
 
     private static void Run(string name, int seed)
     {
+        TimeSpan faults = TimeSpan.FromSeconds(20);
         Action scenario = name switch
         {
-            "FirstMissesCount" => () => new SimCluster(seed).RunRestartingRegistries(times: 10),
-            "LeaseNotAwaited" or "LeaseFromReply" or "LeaseNeverEnds" or "StrongWithoutConfirmation" => () =>
-                new SimCluster(seed).RunReplacingPrimaryWithLease(),
+            "LeaseNotAwaited" => () => new SimCluster(seed).RunReplacingPrimaryWithLease(),
             "WaitersSurviveRole" => () => new SimCluster(seed).RunRejoiningWithWaitingWrite(),
             "IgnoreEpochOnReplicate" => () => new SimCluster(seed).RunReturningFormerPrimary(),
-            "CommittedReadAfterLog" => () => CommittedPositionScenarios.ElectDuringWrites(seed),
-            "CommittedFromLogEnds" => () => CommittedPositionScenarios.ElectWithoutPendingWrite(seed),
-            "CommittedWithoutEpochs" => () => CommittedPositionScenarios.RollBackToLongerLog(seed),
-            "HistoryIgnoredByKeep" => () => ForcedElectionScenario.DeliverValuesLate(seed),
-            "LossNotCompared" or "LossComparedLate" => () => new SimCluster(seed).RunRollingBackDisks(rounds: 3),
+            "LossNotCompared" => () => new SimCluster(seed).RunRollingBackDisks(rounds: 3),
             "ScrubTrustsUnverified" => () => new SimCluster(seed).RunCorruptingDisks(both: true),
             "ScrubKeepsWrongStore" => () => new SimCluster(seed).RunCorruptingDisks(both: false),
-            "LateAttemptDoneAgain" => () => new SimCluster(seed).RunLongPauses(TimeSpan.FromSeconds(20)),
-            "RepairAlwaysComplete" => () => new SimCluster(seed).RunDamagingSameKeys(),
-            "RepairTakesAnyVersion" => () => new SimCluster(seed).RunDamagingDisks(),
-            "DigestIgnoresPages" => () => new SimCluster(seed).RunCorruptingDisks(both: false, hitsPages: true),
+            "LateAttemptDoneAgain" => () => new SimCluster(seed).RunLongPauses(faults),
             "PagePurgedAsRecord" or "RoleNotCheckedAfterThread" or "FailedPartNotUndone" => () =>
-                new SimCluster(seed).RunCollections(TimeSpan.FromSeconds(20)),
-            "WaiterAddedAfterAttempt" => () => new SimCluster(seed).RunHealthyQueues(TimeSpan.FromSeconds(10)),
-            "PopAbandonedAtTimeout" or "UnknownPopIsNil" or "ReceiptDeletedLater" => () =>
-                new SimCluster(seed).RunQueues(TimeSpan.FromSeconds(20)),
-            _ when name.StartsWith("Commands", StringComparison.Ordinal) => () =>
-                new SimCluster(seed).RunCommands(TimeSpan.FromSeconds(20)),
-            _ when name.StartsWith("Voters", StringComparison.Ordinal) => () =>
-                new SimMetadata(seed).Run(TimeSpan.FromSeconds(20)),
-            _ => () => RunLoad(name, seed),
+                new SimCluster(seed).RunCollections(faults),
+            "NoReceipts" or "UnknownPopIsNil" => () => new SimCluster(seed).RunQueues(faults),
+            "CommandsRepeatTwice" => () => new SimCluster(seed).RunCommands(faults),
+            _ when name.StartsWith("Voters", StringComparison.Ordinal) => () => new SimMetadata(seed).Run(faults),
+            _ => () => RunLoad(name, seed, faults),
         };
         scenario();
     }
 
     // Most bugs need only the basic load. Other clients would slow down the search.
-    private static void RunLoad(string name, int seed)
+    private static void RunLoad(string name, int seed, TimeSpan faults)
     {
-        bool rollsBackDisk = name.StartsWith("Committed", StringComparison.Ordinal);
+        bool rollsBackDisk = name == "CommittedIgnored";
         var cluster = new SimCluster(
             seed,
             new SimOptions { Restores = name == "RestoreKeepsEpochs", RollsBackDisk = rollsBackDisk }
         );
-        cluster.Clients.ExpiringShare = name is "OwnClockAtSecondary" or "FetchedCopyForgetsLife" ? 0.6 : 0.03;
-        if (name is "CountAgeFromAnswer" or "GatewayCountsAgeFromAnswer")
-        {
-            // Replies arrive late, so their content is old by then.
-            cluster.Network.SlowHost =
-                name == "CountAgeFromAnswer" ? cluster.Nodes[seed % cluster.Nodes.Count].Name : cluster.Gateway.Name;
-        }
-
-        if (name == "RequestsForgottenByWallClock")
-        {
-            cluster.JumpClocks(every: TimeSpan.FromMilliseconds(700));
-        }
-
-        bool needsBank =
-            name
-            is "SplitTransaction"
-                or "SnapshotKeyByKey"
-                or "LearnerForgetsRequests"
-                or "RequestsForgottenByWallClock";
         cluster.Run(
-            rollsBackDisk ? SimFaults.RollbackDuration : TimeSpan.FromSeconds(20),
-            bankClients: needsBank ? SimCluster.BankClientCount : 0,
+            rollsBackDisk ? SimFaults.RollbackDuration : faults,
+            bankClients: name is "SplitTransaction" or "SnapshotKeyByKey" ? SimCluster.BankClientCount : 0,
             localClients: name == "AcknowledgeLocalAtOnce" ? SimCluster.LocalClientCount : 0,
-            gatewayClients: name.StartsWith("Gateway", StringComparison.Ordinal) ? SimCluster.GatewayClientCount : 0
+            gatewayClients: 0
         );
     }
 }

@@ -29,6 +29,7 @@ internal sealed class SimClients(
     private const string ExpiringPrefix = "ttl";
     private const int ActiveKeys = 5;
     private const int MaxPauseMilliseconds = 60;
+    private const double ExpiringShare = 0.06; // of the requests use keys with a time to live
     private static readonly TimeSpan KeyLifetime = TimeSpan.FromSeconds(5);
 
     // A request to a killed node never completes. Reads time out sooner, so that the client soon tries another node.
@@ -44,9 +45,6 @@ internal sealed class SimClients(
     private int _values;
 
     public bool IsStopped { get; set; }
-
-    /// <summary>The share of requests that use keys with a time to live.</summary>
-    public double ExpiringShare { get; set; } = 0.06;
 
     /// <summary>Called for each acknowledged write.</summary>
     public Action? WriteAcknowledged { get; set; }

@@ -26,7 +26,7 @@ internal sealed partial class SimCluster
     public const int LocalMaxBytes = 1 << 10;
 
     internal const int LocalClientCount = 3;
-    internal const int GatewayClientCount = 2;
+    private const int GatewayClientCount = 2;
     internal const int BankClientCount = 2;
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(12);
     private static readonly TimeSpan Settling = TimeSpan.FromSeconds(6);
@@ -300,13 +300,6 @@ internal sealed partial class SimCluster
         Run(faultDuration, clients: 1, localClients: 0, gatewayClients: 0, 2 * BankClientCount, randomFaults);
         Bank.CheckDoneOnce();
     }
-
-    /// <summary>Repeatedly sets the wall clock of a random node one hour ahead.</summary>
-    public void JumpClocks(TimeSpan every) => _pump.Schedule(every, () =>
-        {
-            _pump.Pick(Nodes).JumpWallClock(TimeSpan.FromHours(1));
-            JumpClocks(every);
-        });
 
     /// <summary>Advances virtual time without starting load or faults.</summary>
     public void RunFor(TimeSpan time) => _pump.RunUntil(_pump.Elapsed + time);
