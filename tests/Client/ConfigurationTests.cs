@@ -222,7 +222,7 @@ public sealed class ConfigurationTests : IDisposable
 
         await client.TouchAsync("c/a", TimeSpan.FromHours(1));
         await client.DeleteAsync("c/b");
-        await Task.Delay(300); // polls: a reload follows after 50 ms without a change
+        await Task.Delay(TimeSpan.FromMilliseconds(300), TimeProvider.System); // a reload follows after 50 ms without a change
         await client.PutAsync("c/a", "2");
         await Eventually.TrueAsync(() => seen.Contains("2"));
         Assert.Equal(["1", "2"], seen.OfType<string>());

@@ -55,7 +55,7 @@ internal static class Eventually
                 );
             }
 
-            await Task.Delay((int)Math.Clamp(clock.ElapsedMilliseconds / 20, 1, MaxIntervalMilliseconds)); // polls: there is no event to wait for
+            await Task.Delay((int)Math.Clamp(clock.ElapsedMilliseconds / 20, 1, MaxIntervalMilliseconds)); // there is no event to wait for
         }
     }
 

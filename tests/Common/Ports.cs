@@ -3,7 +3,10 @@ using System.Net.Sockets;
 
 namespace Diststore.Tests.Common;
 
-/// <summary>Finds free ports.</summary>
+/// <summary>
+/// Finds free ports. It hands them out in turn, so tests that run at once get different ones, also while the port of a
+/// killed node is unused. Thread-safe.
+/// </summary>
 internal static class Ports
 {
     // Below the kernel's range for outgoing connections (from 32768 on). Otherwise such a connection could take the
@@ -11,30 +14,27 @@ internal static class Ports
     private const int Lowest = 20000;
     private const int Highest = 32000;
 
-    /// <summary>Returns ports that are free for TCP and UDP on all addresses.</summary>
+    private static readonly Lock Gate = new();
+    private static int _next = Random.Shared.Next(Lowest, Highest);
+
+    /// <summary>Returns consecutive ports that are free for TCP and UDP on all addresses.</summary>
     public static int[] Free(int count, IReadOnlyList<IPAddress> addresses)
     {
-        int start = Random.Shared.Next(Lowest, Highest);
-        int[] found = Enumerable
-            .Range(0, Highest - Lowest)
-            .Select(step => Lowest + ((start - Lowest + step) % (Highest - Lowest)))
-            .Where(port => addresses.All(address => IsFree(address, port)))
-            .Take(count)
-            .ToArray();
-        return found.Length == count ? found : throw new InvalidOperationException("no free ports");
-    }
-
-    /// <summary>Returns the first of consecutive ports that are all free in this way.</summary>
-    public static int FreeRange(int count, IReadOnlyList<IPAddress> addresses)
-    {
-        while (true)
+        lock (Gate)
         {
-            int first = Free(1, addresses)[0];
-            if (Enumerable.Range(first, count).All(port => addresses.All(address => IsFree(address, port))))
+            for (int tried = 0; tried < Highest - Lowest; tried += count)
             {
-                return first;
+                int first = _next + count > Highest ? Lowest : _next;
+                _next = first + count;
+                int[] ports = [.. Enumerable.Range(first, count)];
+                if (ports.All(port => addresses.All(address => IsFree(address, port))))
+                {
+                    return ports;
+                }
             }
         }
+
+        throw new InvalidOperationException("no free ports");
     }
 
     private static bool IsFree(IPAddress address, int port)

@@ -32,7 +32,7 @@ internal static class Stalls
     {
         while (true)
         {
-            Thread.Sleep(Period); // polls: measures how late it ends
+            Thread.Sleep(Period); // measures how late it ends
             TimeSpan passed = Stopwatch.GetElapsedTime(_awakeAt);
             if (passed > ShortestCounted)
             {

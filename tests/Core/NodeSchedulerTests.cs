@@ -57,7 +57,7 @@ public sealed class NodeSchedulerTests
         bool isOnCaller = false;
         await OnOwnThreadAsync(() =>
         {
-            // polls: the pool must be idle for a moment
+            // the pool must be idle for a moment
             long began = Environment.TickCount64;
             while (!isOnCaller && Environment.TickCount64 - began < Deadline.TotalMilliseconds)
             {
@@ -79,7 +79,7 @@ public sealed class NodeSchedulerTests
         int lent = 0;
         await OnOwnThreadAsync(() =>
             {
-                // polls: the pool must be idle for a moment
+                // the pool must be idle for a moment
                 for (
                     long began = Environment.TickCount64;
                     lent == 0 && Environment.TickCount64 - began < Deadline.TotalMilliseconds;

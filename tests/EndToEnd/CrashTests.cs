@@ -129,7 +129,7 @@ public sealed class CrashTests(ITestOutputHelper output)
                 break;
         }
 
-        await Task.Delay(MaxFault * random.NextDouble()); // polls: the fault lasts meanwhile
+        await Task.Delay(MaxFault * random.NextDouble(), TimeProvider.System); // the fault lasts meanwhile
         if (fault == Fault.Pause)
         {
             Array.ForEach(victims, static victim => victim.Process.Resume());

@@ -18,7 +18,7 @@ public sealed partial class DemoTests
     {
         Skip.IfNot(Programs.Find("curl") is not null, "curl is not installed");
         using var directory = new TempDirectory();
-        int port = Ports.FreeRange(10, [IPAddress.Loopback]); // each node takes the next one of each kind
+        int port = Ports.Free(10, [IPAddress.Loopback])[0]; // each node takes the next one of each kind
         using ChildProcess demo = ChildProcess.Start(
             directory.Path,
             "demo",
@@ -73,7 +73,7 @@ public sealed partial class DemoTests
     {
         using var directory = new TempDirectory();
         using var http = new HttpClient();
-        int port = Ports.FreeRange(13, [IPAddress.Loopback]);
+        int port = Ports.Free(13, [IPAddress.Loopback])[0];
         foreach ((int before, int nodes) in ((int[])[4, 2, 1, 3]).Index())
         {
             using ChildProcess demo = ChildProcess.Start(

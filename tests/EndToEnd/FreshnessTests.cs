@@ -156,7 +156,7 @@ internal sealed class RewrittenKey(HttpApi[] nodes, Func<string> explain)
             TimeSpan early = TimeSpan.FromSeconds(number / (double)perSecond) - clock.Elapsed;
             if (early > TimeSpan.Zero)
             {
-                await Task.Delay(early); // polls: keeps the rate
+                await Task.Delay(early, TimeProvider.System); // keeps the rate
             }
 
             await action();

@@ -75,7 +75,7 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
                 foreach (int milliseconds in new[] { 400, 1500 })
                 {
                     relays.ForEach(relay => relay.Delay = TimeSpan.FromMilliseconds(milliseconds));
-                    await Task.Delay(time); // polls: the load runs meanwhile
+                    await Task.Delay(time, TimeProvider.System); // the load runs meanwhile
                 }
 
                 relays.ForEach(static relay => relay.Delay = TimeSpan.Zero);
@@ -90,7 +90,7 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
     private static async Task PauseAsync(ChildProcess process)
     {
         process.Pause();
-        await Task.Delay(Pause); // polls: the process is paused meanwhile
+        await Task.Delay(Pause, TimeProvider.System); // the process is paused meanwhile
         process.Resume();
     }
 
@@ -119,9 +119,9 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
             NumberedKey.EachAsync(NumberedKey.ReadsPerSecond, () => ReadAsync(gateway), stop.Token)
         );
         TimeSpan time = TimeSpan.FromSeconds(LongRun.Number("DISTSTORE_FRESHNESS_SECONDS", 8));
-        await Task.Delay(time / 4); // polls: the load runs meanwhile
+        await Task.Delay(time / 4, TimeProvider.System); // the load runs meanwhile
         await disturb(time / 2);
-        await Task.Delay(time / 2); // polls: the load runs meanwhile
+        await Task.Delay(time / 2, TimeProvider.System); // the load runs meanwhile
         await stop.CancelAsync();
         await load;
 

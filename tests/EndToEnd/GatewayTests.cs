@@ -181,7 +181,7 @@ public sealed class GatewayTests
             IEnumerable<HttpApi> servers = others.Select(static node => node.Http).Append(gateway.Http);
             Answer[] lives = await Task.WhenAll(servers.Select(static http => http.FetchAsync("/health/live")));
             Assert.All(lives, static live => Assert.Equal(200, live.Status));
-            await Task.Delay(10); // polls: another process sends no event
+            await Task.Delay(TimeSpan.FromMilliseconds(10), TimeProvider.System); // another process sends no event
             TimeSpan took = clock.Elapsed - before;
             slowBy = took > slowBy ? took : slowBy;
         }

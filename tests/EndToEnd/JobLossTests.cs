@@ -84,7 +84,7 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
         output.WriteLine($"{(faults + 1) / 2} kills and {faults / 2} pauses in {clock.Elapsed.TotalSeconds:0} s");
         while (Lost().Length > 0 && IsProgressing())
         {
-            await Task.Delay(TimeSpan.FromSeconds(1)); // polls: the workers are other processes
+            await Task.Delay(TimeSpan.FromSeconds(1), TimeProvider.System); // the workers are other processes
         }
 
         output.WriteLine(Count());
@@ -103,7 +103,7 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
         SiloProcess third = cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));
         SiloProcess[] victims = [cluster[view.Primary!], cluster[view.Secondary!], third];
         SiloProcess victim = victims[fault / 2 % Nodes];
-        Task interval = Task.Delay(FaultInterval); // polls: paces the faults
+        Task interval = Task.Delay(FaultInterval, TimeProvider.System); // paces the faults
         if (fault % 2 == 0)
         {
             victim.Kill();
@@ -111,7 +111,7 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
         else
         {
             victim.Process.Pause();
-            await Task.Delay(Pause); // polls: the length of the fault
+            await Task.Delay(Pause, TimeProvider.System); // the length of the fault
             victim.Process.Resume();
         }
 

@@ -52,7 +52,7 @@ public sealed class LateRestoreTests
         foreach (SiloProcess node in isFirst ? [restored, .. others] : (SiloProcess[])[.. others, restored])
         {
             node.Start();
-            await Task.Delay(TimeSpan.FromSeconds(5)); // polls: an operator has no event for the next machine
+            await Task.Delay(TimeSpan.FromSeconds(5), TimeProvider.System); // an operator has no event for the next machine
         }
 
         await Task.WhenAll(cluster.Nodes.Select(static node => node.WaitUntilReadyAsync()));

@@ -14,6 +14,7 @@ namespace Diststore.EndToEnd.Tests;
 /// the length of the pipeline that rewrites a value of 4 MiB.
 /// </summary>
 [Trait("Category", "long")]
+[Collection(nameof(Alone))]
 public sealed class RedisHostileTests(ITestOutputHelper output)
 {
     private const int MiB = 1 << 20;
@@ -305,7 +306,7 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
 
                 _longest = TimeSpan.FromTicks(Math.Max(_longest.Ticks, Stopwatch.GetElapsedTime(began).Ticks));
                 Interlocked.Increment(ref _requests);
-                await Task.Delay(10, CancellationToken.None); // polls: the node must answer all the time
+                await Task.Delay(TimeSpan.FromMilliseconds(10), TimeProvider.System, CancellationToken.None); // the node must answer all the time
             }
         }
     }

@@ -11,24 +11,28 @@ namespace Diststore.EndToEnd.Tests;
 /// Runs programs that were written for Redis against a real Redis and against a cluster. Only the address differs, and
 /// the output must be the same. The scripts are in the folder <c>Redis</c>, and the .NET program is in <c>RedisApp</c>.
 /// </summary>
-[Trait("Category", "long")]
+[Collection(nameof(Alone))]
 public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITestOutputHelper log)
     : IClassFixture<RedisProgramsTests.Servers>
 {
     // Other installations of Python do not find Debian's packages.
     internal const string Python = "/usr/bin/python3";
 
+    // The number of jobs that wait in a queue, a multiple of 100. The default makes its collections take several pages.
+    // Expected texts have JOBS in its place.
+    private static readonly int Backlog = LongRun.Number("DISTSTORE_BACKLOG", 300);
+
     // Some programs send tens of thousands of writes.
     private static readonly TimeSpan ProgramDeadline = TimeSpan.FromMinutes(5);
 
-    [SkippableTheory]
+    [SkippableTheory, Trait("Category", "long")]
     [InlineData("node-redis.js", "conflict: \"WatchError\"\ntransaction: [12,\"12\"]")]
     [InlineData("ioredis.js", "conflict: null\ntransaction: [[null,3],[null,\"ab\"]]")]
     [InlineData("connect-redis.js", "ann /cart: 2\nstored: [1,2]")]
     [InlineData("rate-limit-redis.js", "at once: [200,200,200,429,429]\nother key: 200\nstored: [4,true]\nreset: 200")]
     [InlineData(
         "bullmq-jobs.js",
-        "waiting: 5000\nresult: 5\ndelayed: 7 true\nattempts: 2\nworkers: 1\nran: 5000 5000\nleft: 0 0 0 0"
+        "waiting: JOBS\nresult: 5\ndelayed: 7 true\nattempts: 2\nworkers: 1\nran: JOBS JOBS\nleft: 0 0 0 0"
     )]
     public async Task A_program_for_Node_prints_the_same(string script, string expected)
     {
@@ -38,7 +42,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         await CompareAsync(["node", script], servers.Node, expected);
     }
 
-    [SkippableTheory]
+    [SkippableTheory, Trait("Category", "long")]
     [InlineData("redis-py.py", "redis", "transaction: [True, b'22'] after reading [10, 11]")]
     [InlineData(
         "redis-py-lock.py",
@@ -49,12 +53,12 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     [InlineData(
         "celery-jobs.py",
         "celery",
-        "waiting: 5000\nresult: 5 10\ndelayed: 7 True\nattempts: 2\nworkers: 12\nran: 5000 5000\nleft: 0 0"
+        "waiting: JOBS\nresult: 5 10\ndelayed: 7 True\nattempts: 2\nworkers: True\nran: JOBS JOBS\nleft: 0 0"
     )]
     [InlineData(
         "rq-jobs.py",
         "rq",
-        "waiting: 5000\nresult: 5\ndelayed: 7 True\nattempts: 2\nworkers: 50\nran: 5000 5000\nleft: 0 0 0"
+        "waiting: JOBS\nresult: 5\ndelayed: 7 True\nattempts: 2\nworkers: True\nran: JOBS JOBS\nleft: 0 0 0"
     )]
     public async Task A_program_for_Python_prints_the_same(string script, string modules, string expected)
     {
@@ -62,7 +66,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         await CompareAsync([Python, script], servers.Node, expected);
     }
 
-    [SkippableTheory]
+    [SkippableTheory, Trait("Category", "long")]
     [InlineData("sessions.php", "", "old id: 0\nnew id: {\"cart\":[\"tea\",\"milk\"]}\ndestroyed: 0")]
     [InlineData(
         "session-lock.php",
@@ -77,7 +81,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     [InlineData(
         "laravel-queue.php",
         "require 'Illuminate/Queue/autoload.php'; require 'Illuminate/Redis/autoload.php';",
-        "waiting: [5000]\nworked: [5000,5000,0]\ndelayed: [null,1]\nattempts: [1,2,3]\ncleared: [2,0]"
+        "waiting: [JOBS]\nworked: [JOBS,JOBS,0]\ndelayed: [null,1]\nattempts: [1,2,3]\ncleared: [2,0]"
     )]
     [InlineData(
         "laravel-blocking.php",
@@ -100,61 +104,58 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         await CompareAsync(["php", script], servers.Node, expected);
     }
 
-    [SkippableTheory]
+    [SkippableTheory, Trait("Category", "long")]
     [InlineData(
-        8,
-        "cache",
-        "binary: True Hash \nempty: 0 True\nsliding: True grüße\ncache8: absexp=-1 data=grüße sldexp=18000000000\nremoved: True"
-    )]
-    [InlineData(
-        10,
         "cache",
         "binary: True Hash \nempty: 0 True\nsliding: True grüße\ncache10: absexp=-1 data=grüße sldexp=18000000000\nremoved: True"
     )]
-    [InlineData(8, "session", "new: 0 0\nstored: 1 2 3")]
-    [InlineData(10, "session", "new: 0 0\nstored: 1 2 3")]
-    [InlineData(8, "hybrid", "hit: stored Hash True\nremoved: False\nremoved by tag: created Hash")]
-    [InlineData(10, "hybrid", "hit: stored Hash True\nremoved: False\nremoved by tag: created Hash")]
-    [InlineData(8, "lock", "held: True\nreleased: True\nextended: True\nlost: True\nowner: other")]
-    [InlineData(10, "lock", "held: True\nreleased: True\nextended: True\nlost: True\nowner: other")]
-    [InlineData(10, "output", "stored: True 5000\nhit: old\nevicted: True 0\nmiss: new")]
+    [InlineData("session", "new: 0 0\nstored: 1 2 3")]
+    [InlineData("hybrid", "hit: stored Hash True\nremoved: False\nremoved by tag: created Hash")]
+    [InlineData("lock", "held: True\nreleased: True\nextended: True\nlost: True\nowner: other")]
+    [InlineData("output", "stored: True 5000\nhit: old\nevicted: True 0\nmiss: new")]
     [InlineData(
-        10,
         "orleans",
         "silos: Active Active\nregistered: True\nunregistered: True\nactivated again: True True\n"
             + "reminded: tea 1\nreminder removed: 0\ncleared: 0\nsilos: Active Dead"
     )]
     [InlineData(
-        10,
         "hangfire",
-        "waiting: 5000\nresult: 5 10\ndelayed: 7 True\nattempts: 2\nfailed: 1 out of tea\nrecurring: 1 0\n"
-            + "ran: 5001 5001\nleft: 0 0 0"
+        "waiting: JOBS\nresult: 5 10\ndelayed: 7 True\nattempts: 2\nfailed: 1 out of tea\nrecurring: 1 0\n"
+            + "ran: JOBS JOBS\nleft: 0 0 0"
     )]
-    public async Task A_program_for_ASP_NET_prints_the_same(int version, string scenario, string expected)
-    {
-        await SkipWithoutAsync("redis-server", "--version");
-        await CompareAsync([.. RedisSite.Command(version), scenario], servers.Node, expected);
-    }
+    public Task A_program_for_ASP_NET_prints_the_same(string scenario, string expected) =>
+        CompareAspNetAsync(10, scenario, expected);
 
-    [SkippableFact]
+    [SkippableTheory, Trait("Category", "nightly")]
+    [InlineData(
+        "cache",
+        "binary: True Hash \nempty: 0 True\nsliding: True grüße\ncache8: absexp=-1 data=grüße sldexp=18000000000\nremoved: True"
+    )]
+    [InlineData("session", "new: 0 0\nstored: 1 2 3")]
+    [InlineData("hybrid", "hit: stored Hash True\nremoved: False\nremoved by tag: created Hash")]
+    [InlineData("lock", "held: True\nreleased: True\nextended: True\nlost: True\nowner: other")]
+    public Task A_program_with_the_cache_of_ASP_NET_8_prints_the_same(string scenario, string expected) =>
+        CompareAspNetAsync(8, scenario, expected);
+
+    [SkippableFact, Trait("Category", "long")]
     public async Task Sidekiq_prints_the_same()
     {
         await SkipWithoutAsync("sidekiq", "--version");
         await CompareAsync(
             ["ruby", "sidekiq-jobs.rb"],
             servers.Node,
-            "waiting: 5001\nresult: 5\ndelayed: 7 true\nattempts: 2\nworkers: 1\nran: 5000 5000\nleft: 0 0 0 0"
+            $"waiting: {Backlog + 1}\nresult: 5\ndelayed: 7 true\nattempts: 2\nworkers: 1\nran: JOBS JOBS\nleft: 0 0 0 0"
         );
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "long")]
     public async Task A_program_for_Ruby_prints_the_same()
     {
         await SkipWithoutAsync("ruby", "-e", "require 'redis'");
         await CompareAsync(["ruby", "redis-rb.rb"], servers.Node, "conflict: nil\ntransaction: [3, \"ab\"]");
     }
 
-    [SkippableTheory]
+    [SkippableTheory, Trait("Category", "long")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task The_command_line_of_Redis_prints_the_same(bool throughGateway)
@@ -167,14 +168,14 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         );
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "long")]
     public async Task The_benchmark_of_Redis_runs_its_default_list()
     {
         await SkipWithoutAsync("redis-benchmark", "--version");
         await CompareAsync(["sh", "redis-benchmark.sh"], servers.Node, "\"MSET (10 keys)\"\n1000\n1000\n1\n0");
     }
 
-    [SkippableTheory]
+    [SkippableTheory, Trait("Category", "long")]
     [InlineData("", false)]
     [InlineData(",protocol=resp2", false)]
     [InlineData(",protocol=resp3", false)]
@@ -272,6 +273,12 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         return string.Join('\n', lines);
     }
 
+    private async Task CompareAspNetAsync(int version, string scenario, string expected)
+    {
+        await SkipWithoutAsync("redis-server", "--version");
+        await CompareAsync([.. RedisSite.Command(version), scenario], servers.Node, expected);
+    }
+
     private async Task SkipWithoutAsync(params string[] probe)
     {
         Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
@@ -286,7 +293,11 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     {
         string[] outputs = await Task.WhenAll(RunAsync(servers.Redis), RunAsync(ours));
         log.WriteLine(outputs[1]);
-        Assert.Contains(expected, outputs[0], StringComparison.Ordinal);
+        Assert.Contains(
+            expected.Replace("JOBS", $"{Backlog}", StringComparison.Ordinal),
+            outputs[0],
+            StringComparison.Ordinal
+        );
         Assert.Equal(outputs[0], outputs[1]);
 
         async Task<string> RunAsync(IPEndPoint server)
@@ -295,7 +306,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
             string[] limit = ["timeout", "--signal=KILL", $"{ProgramDeadline.TotalSeconds}", "nice", "-n", "19"];
             (int exitCode, string output) = await ChildProcess.RunAsync(
                 servers.Scripts,
-                [.. limit, .. command, $"{server.Address}", $"{server.Port}"],
+                ["env", $"DISTSTORE_BACKLOG={Backlog}", .. limit, .. command, $"{server.Address}", $"{server.Port}"],
                 ProgramDeadline + Eventually.Timeout
             );
             Assert.True(exitCode == 0, $"against {(server.Equals(ours) ? "the cluster" : "Redis")}:\n{output}");

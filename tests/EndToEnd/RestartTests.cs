@@ -93,7 +93,7 @@ public sealed partial class RestartTests
     public async Task A_killed_process_serves_every_key_after_a_restart(int nodes)
     {
         using var directory = new TempDirectory();
-        int port = Ports.FreeRange(4 * nodes, [IPAddress.Loopback]); // each node takes the next port of each kind
+        int port = Ports.Free(4 * nodes, [IPAddress.Loopback])[0]; // each node takes the next port of each kind
         using var http = new HttpApi(IPAddress.Loopback, port);
         string[] command =
         [

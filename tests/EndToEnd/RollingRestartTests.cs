@@ -9,6 +9,7 @@ namespace Diststore.EndToEnd.Tests;
 /// <c>DISTSTORE_RESTART_ROUNDS</c> sets more rounds, <c>DISTSTORE_RESTART_MEGABYTES</c> more data,
 /// <c>DISTSTORE_RESTART_CLIENTS</c> more clients.
 /// </summary>
+[Collection(nameof(Alone))]
 public sealed class RollingRestartTests(ITestOutputHelper output)
 {
     /// <summary>The number of clients that write and read during the restarts.</summary>
@@ -17,7 +18,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
     /// <summary>The time limit until both masters are in sync again, for a slow machine with much data.</summary>
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(60);
 
-    [SkippableFact, Trait("Category", "nightly")]
+    [SkippableFact, Trait("Category", "long")]
     public async Task No_request_through_the_gateway_fails()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });

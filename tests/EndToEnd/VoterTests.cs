@@ -46,10 +46,14 @@ public sealed class VoterTests
         await primary.Http.PostUntilDoneAsync("after", "1", cluster.Tails);
     }
 
-    [SkippableTheory, Trait("Category", "nightly")]
-    [InlineData(2)]
-    [InlineData(3)]
-    public async Task After_a_majority_of_the_voters_lost_their_disks_every_acknowledged_write_is_there(int count)
+    [Fact, Trait("Category", "long")]
+    public Task After_a_majority_of_the_voters_lost_their_disks_every_acknowledged_write_is_there() =>
+        LoseVotersAsync(2);
+
+    [Fact, Trait("Category", "nightly")]
+    public Task After_all_voters_lost_their_disks_every_acknowledged_write_is_there() => LoseVotersAsync(3);
+
+    private static async Task LoseVotersAsync(int count)
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         ClusterView before = await RestartTests.FillAsync(cluster, Keys);

@@ -4,16 +4,17 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Microsoft.Extensions.DependencyInjection;
+using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
 /// <summary>What an Orleans client outside of the silos may call.</summary>
-public sealed class CallerFilterTests
+public sealed class CallerFilterTests(ITestOutputHelper output)
 {
     [Fact]
     public async Task Gateways_cannot_make_the_calls_of_nodes_or_of_operators_of_orleans()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(2);
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
         Assert.Equal(WriteOutcome.Created, (await nodes.Nodes[0].WriteAsync(new Write("key", [1]))).Outcome);
         string name = nodes.Nodes[1].Name;
         MasterView view = nodes.Nodes[0].KnownView!;

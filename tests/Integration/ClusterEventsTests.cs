@@ -7,16 +7,17 @@ using Diststore.Grains.Events;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.TestingHost;
+using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
 /// <summary>The events of a cluster, as each of its nodes shows them.</summary>
-public sealed class ClusterEventsTests
+public sealed class ClusterEventsTests(ITestOutputHelper output)
 {
     [Fact]
     public async Task An_event_is_known_on_all_nodes_and_after_each_of_them_was_replaced()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync();
+        await using TestNodes nodes = await TestNodes.StartAsync(output);
         await nodes.Nodes[0].WriteAsync(new Write("key", [1]));
         MasterView view = await nodes.TwoMastersAsync();
         (string former, string next) = (view.Primary.Name, view.Other!.Name);
@@ -53,7 +54,7 @@ public sealed class ClusterEventsTests
     [Fact]
     public async Task A_gateway_reads_events_and_reports_only_requests_of_operators()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(2);
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
         INodeGrain node = nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name);
         await Assert.ThrowsAsync<OperatorRefusedException>(() =>
             node.ReportAsync(new OperatorRequest(OperatorAction.Backup, "x", "ann"))

@@ -1,16 +1,17 @@
 using Diststore.Contracts;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
 /// <summary>The poll of a process with blocked Redis clients.</summary>
-public sealed class ForwardedPollTests
+public sealed class ForwardedPollTests(ITestOutputHelper output)
 {
     [Fact]
     public async Task The_poll_goes_from_a_gateway_through_a_node_to_the_primary()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(2);
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
         await nodes.Nodes[0].WriteAsync(Transaction.Of(new Write("first", [1]))); // makes it the primary
         await nodes.TwoMastersAsync();
         INodeGrain secondary = nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[1].Name);

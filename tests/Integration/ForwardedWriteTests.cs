@@ -9,28 +9,29 @@ using Diststore.Core.Model.Stores;
 using Diststore.Core.Nodes;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
+using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
 /// <summary>The parts of a write that must travel with the grain calls of a gateway.</summary>
-public sealed class ForwardedWriteTests
+public sealed class ForwardedWriteTests(ITestOutputHelper output)
 {
     [Fact]
     public async Task The_cancellation_of_a_write_goes_from_a_gateway_through_a_node_to_the_primary()
     {
         var arrived = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using TestNodes nodes = await TestNodes.StartAsync(2, configure: silo => silo.AddIncomingGrainCallFilter(
-                async call =>
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 2, configure: silo =>
+            silo.AddIncomingGrainCallFilter(async call =>
+            {
+                if (call.MethodName == nameof(IPeer.WriteOnPrimaryAsync))
                 {
-                    if (call.MethodName == nameof(IPeer.WriteOnPrimaryAsync))
-                    {
-                        arrived.TrySetResult();
-                        await Eventually.TrueAsync(() => call.Request.GetCancellationToken().IsCancellationRequested);
-                    }
-
-                    await call.Invoke();
+                    arrived.TrySetResult();
+                    await Eventually.TrueAsync(() => call.Request.GetCancellationToken().IsCancellationRequested);
                 }
-            ));
+
+                await call.Invoke();
+            })
+        );
         await nodes.Nodes[0].WriteAsync(new Write("first", [1])); // makes it the primary
         await nodes.TwoMastersAsync();
         using var clientGone = new CancellationTokenSource();
@@ -48,7 +49,7 @@ public sealed class ForwardedWriteTests
     [Fact]
     public async Task The_lifetime_of_an_idempotency_key_reaches_the_primary_from_a_gateway_and_from_another_node()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(2);
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
         foreach (Node node in nodes.Nodes)
         {
             var token = new IdempotencyToken(

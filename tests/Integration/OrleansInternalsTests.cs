@@ -6,11 +6,12 @@ using Diststore.Silo.Hosting;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
 /// <summary>Fails if a release of Orleans changes a private name or text that the nodes depend on.</summary>
-public sealed class OrleansInternalsTests
+public sealed class OrleansInternalsTests(ITestOutputHelper output)
 {
     [Theory]
     [InlineData(OrleansInternals.ManifestInterface)]
@@ -26,17 +27,17 @@ public sealed class OrleansInternalsTests
     public async Task Only_the_client_in_a_silo_has_the_prefix()
     {
         var callers = new ConcurrentQueue<GrainId>();
-        await using TestNodes nodes = await TestNodes.StartAsync(1, configure: silo => silo.AddIncomingGrainCallFilter(
-                context =>
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 1, configure: silo =>
+            silo.AddIncomingGrainCallFilter(context =>
+            {
+                if (context.MethodName == nameof(IMembersGrain.GetMembersAsync))
                 {
-                    if (context.MethodName == nameof(IMembersGrain.GetMembersAsync))
-                    {
-                        callers.Enqueue(context.SourceId!.Value);
-                    }
-
-                    return context.Invoke();
+                    callers.Enqueue(context.SourceId!.Value);
                 }
-            ));
+
+                return context.Invoke();
+            })
+        );
         IGrainFactory hosted = nodes.Silos[0].SiloHost.Services.GetRequiredService<IGrainFactory>();
 
         await hosted.GetGrain<IMembersGrain>(0).GetMembersAsync();

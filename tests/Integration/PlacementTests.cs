@@ -10,15 +10,17 @@ using Diststore.Grains;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.TestingHost;
+using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
-public sealed class PlacementTests
+public sealed class PlacementTests(ITestOutputHelper output)
 {
     [Fact]
+    [Trait("Category", "long")]
     public async Task A_node_grain_runs_in_its_own_silo_and_survives_the_loss_of_others()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync();
+        await using TestNodes nodes = await TestNodes.StartAsync(output);
         string[] names = [.. nodes.Silos.Select(silo => silo.Name)];
         foreach (string name in names)
         {
@@ -46,7 +48,7 @@ public sealed class PlacementTests
     [Trait("Category", "long")]
     public async Task The_registry_moves_to_the_node_without_a_role()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync();
+        await using TestNodes nodes = await TestNodes.StartAsync(output);
         await nodes.Nodes[0].WriteAsync(new Write("key", [1]));
         MasterView view = await nodes.TwoMastersAsync();
         await WaitForRegistryApartAsync(nodes);
@@ -61,7 +63,7 @@ public sealed class PlacementTests
     [Fact]
     public async Task Calls_to_an_unknown_node_fail_at_once()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(2);
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
         IGrainFactory silo = nodes.Silos[0].SiloHost.Services.GetRequiredService<IGrainFactory>();
         foreach (IGrainFactory caller in new[] { silo, nodes.Client })
         {
@@ -80,7 +82,7 @@ public sealed class PlacementTests
     [Fact]
     public async Task Multi_key_reads_are_bounded()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(1);
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 1);
         Node node = nodes.Nodes[0];
         for (int i = 0; i < 3; i++)
         {
@@ -98,7 +100,7 @@ public sealed class PlacementTests
     [Fact]
     public async Task A_snapshot_of_several_messages_is_consistent()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync();
+        await using TestNodes nodes = await TestNodes.StartAsync(output);
         string[] keys = [.. Enumerable.Range(0, 5).Select(static i => $"k{i}"), "none"];
         for (int i = 0; i < 5; i++)
         {

@@ -2,18 +2,19 @@ using System.Text.Json;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes.Discovery;
 using Diststore.Tests.Common;
+using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
 /// <summary>The design from end to end: HTTP requests pass the gateway, and reach the grains of three silos.</summary>
-public sealed class ScenarioTests : IAsyncLifetime
+public sealed class ScenarioTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private TestNodes _nodes = null!;
     private TestGateway _gateway = null!;
 
     public async Task InitializeAsync()
     {
-        _nodes = await TestNodes.StartAsync(3);
+        _nodes = await TestNodes.StartAsync(output, 3);
         _gateway = await TestGateway.StartAsync(_nodes);
     }
 

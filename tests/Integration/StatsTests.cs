@@ -7,11 +7,12 @@ using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Nodes;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
+using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
 /// <summary>The activity of a cluster, collected from its nodes and gateways.</summary>
-public sealed class StatsTests
+public sealed class StatsTests(ITestOutputHelper output)
 {
     private const int Keys = 400;
     private const int HotKeys = 8;
@@ -19,7 +20,7 @@ public sealed class StatsTests
     [Fact]
     public async Task Hot_keys_are_on_all_nodes_and_the_others_on_the_masters()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(4);
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 4);
         for (int i = 0; i < Keys; i++)
         {
             WriteResult written = await nodes.Nodes[0].WriteAsync(new Write(Key(i), Encoding.UTF8.GetBytes("value")));
@@ -61,7 +62,7 @@ public sealed class StatsTests
     [Fact]
     public async Task A_thousand_callers_at_once_cause_one_round_of_calls_a_second()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(2);
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
         IClusterStats monitor = nodes.MonitorOf(nodes.Nodes[0].Name);
         var clock = Stopwatch.StartNew();
         ClusterStats[] results = await Task.WhenAll(Enumerable.Range(0, 1000).Select(_ => monitor.GetStatsAsync()));
@@ -76,7 +77,7 @@ public sealed class StatsTests
     [Fact]
     public async Task A_node_without_an_answer_is_shown_as_unreachable()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(2);
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
         string silent = nodes.Nodes[1].Name;
         nodes.Requests[silent].Failure = new InvalidOperationException("of this test");
         ClusterStats activity = await nodes.MonitorOf(nodes.Nodes[0].Name).GetStatsAsync();
@@ -90,7 +91,7 @@ public sealed class StatsTests
     [Fact]
     public async Task Every_node_shows_the_last_report_of_a_gateway()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(2);
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
         var gateway = Guid.NewGuid();
         foreach (Node node in nodes.Nodes)
         {

@@ -5,6 +5,7 @@ using Diststore.Server.Hosting;
 using Diststore.Tests.Common;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Integration.Tests;
@@ -40,6 +41,7 @@ internal sealed class TestGateway : IAsyncDisposable
             ["Diststore:Http:Port"] = $"{Ports.Free(1, [IPAddress.Loopback])[0]}",
         };
         var gateway = new TestGateway(new ConfigurationBuilder().AddInMemoryCollection(settings).Build());
+        gateway._app.Services.GetRequiredService<ILoggerFactory>().AddXUnit(nodes.Output);
         await gateway._app.StartAsync();
         foreach (string node in nodes.Silos.Select(silo => silo.Name))
         {

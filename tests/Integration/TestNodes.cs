@@ -12,9 +12,11 @@ using Diststore.Tests.Common;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Orleans.Configuration;
 using Orleans.TestingHost;
+using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
@@ -30,8 +32,9 @@ internal sealed class TestNodes : IAsyncDisposable
     private readonly Action<ISiloBuilder>? _configure;
     private readonly TestCluster _cluster;
 
-    private TestNodes(short count, NodeSettings settings, Action<ISiloBuilder>? configure)
+    private TestNodes(ITestOutputHelper output, short count, NodeSettings settings, Action<ISiloBuilder>? configure)
     {
+        Output = output;
         _settings = settings;
         _configure = configure;
 
@@ -45,6 +48,9 @@ internal sealed class TestNodes : IAsyncDisposable
         builder.AddClientBuilderConfigurator<ClientConfigurator>();
         _cluster = builder.Build();
     }
+
+    /// <summary>Receives the logs. A test prints them if it fails.</summary>
+    public ITestOutputHelper Output { get; }
 
     public DatagramBus Bus => _bus;
 
@@ -61,12 +67,13 @@ internal sealed class TestNodes : IAsyncDisposable
 
     /// <summary>Starts nodes. <paramref name="configure"/> is called for each silo.</summary>
     public static async Task<TestNodes> StartAsync(
+        ITestOutputHelper output,
         short count = 3,
         NodeSettings? settings = null,
         Action<ISiloBuilder>? configure = null
     )
     {
-        var nodes = new TestNodes(count, settings ?? new NodeSettings { Name = "" }, configure);
+        var nodes = new TestNodes(output, count, settings ?? new NodeSettings { Name = "" }, configure);
         await nodes._cluster.DeployAsync();
         return nodes;
     }
@@ -122,6 +129,7 @@ internal sealed class TestNodes : IAsyncDisposable
     private void AddNode(ISiloBuilder silo, string name)
     {
         silo.Configure<SiloOptions>(options => options.SiloName = name);
+        silo.ConfigureLogging(logging => logging.AddXUnit(Output).AddFilter("Orleans", LogLevel.Warning));
         _clustering.Configure(silo);
         silo.Services.AddSingleton<IStore>(new MemoryStore(Guid.NewGuid(), TimeProvider.System));
         silo.Services.AddSingleton<IDatagrams>(_bus.For(name));

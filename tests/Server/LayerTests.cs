@@ -1,7 +1,9 @@
+using System.Xml.Linq;
 using ArchUnitNET.Domain;
 using ArchUnitNET.Loader;
 using Diststore.Core.Nodes;
 using Diststore.Server.Http;
+using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests;
 
@@ -14,6 +16,30 @@ public sealed class LayerTests
     private static readonly Architecture Code = new ArchLoader()
         .LoadAssemblies(typeof(Node).Assembly, typeof(DiststoreHttp).Assembly)
         .Build();
+
+    // The projects that each project of src may reference. A new project needs a row here.
+    private static readonly Dictionary<string, string[]> References = new(StringComparer.Ordinal)
+    {
+        ["Core"] = [],
+        ["Storage"] = ["Core"],
+        ["Contracts"] = ["Core"],
+        ["Grains"] = ["Core", "Contracts"],
+        ["Server"] = ["Core"],
+        ["Silo"] = ["Core", "Storage", "Contracts", "Grains", "Server"],
+        ["Gateway"] = ["Core", "Contracts", "Server"],
+        ["Client"] = [],
+        ["Cli"] = ["Client"],
+    };
+
+    private static readonly string[] NotInCore =
+    [
+        "Orleans.Runtime",
+        "Orleans.Core",
+        "Microsoft.AspNetCore",
+        "System.Net.Sockets",
+        "System.Net.Http",
+        "RocksDb",
+    ];
 
     private static readonly string[][] CoreLayers =
     [
@@ -43,6 +69,32 @@ public sealed class LayerTests
         ["Endpoints"],
         [""],
     ];
+
+    [Fact]
+    public void A_project_references_only_lower_projects()
+    {
+        foreach (string folder in Directory.GetDirectories(Path.Combine(Programs.Root(), "src")))
+        {
+            string name = Path.GetFileName(folder);
+            IEnumerable<string?> referenced = XDocument
+                .Load(Path.Combine(folder, $"Diststore.{name}.csproj"))
+                .Descendants("ProjectReference")
+                .Select(static reference => Path.GetDirectoryName(reference.Attribute("Include")!.Value))
+                .Select(Path.GetFileName);
+            Assert.Empty(referenced.Except(References[name]).Select(other => $"{name} references {other}"));
+        }
+    }
+
+    [Fact]
+    public void Core_uses_no_runtime_no_web_server_no_sockets_and_no_RocksDB()
+    {
+        string[] used = [.. typeof(Node).Assembly.GetReferencedAssemblies().Select(static assembly => assembly.Name!)];
+
+        Assert.Contains("Orleans.Serialization.Abstractions", used);
+        Assert.DoesNotContain(used, static name =>
+            NotInCore.Any(banned => name.StartsWith(banned, StringComparison.OrdinalIgnoreCase))
+        );
+    }
 
     [Fact]
     public void A_folder_of_Core_uses_only_lower_layers() => AssertLayers("Diststore.Core", CoreLayers);

@@ -43,7 +43,7 @@ public sealed class ReturningNodeTests
                 .Keys(Keys)
                 .Select(key => cluster[view.Primary!].Http.PutUntilDoneAsync(key, null, cluster.Tails))
         );
-        await Task.Delay(Bound); // polls: until then, a read may return the value from before the delete
+        await Task.Delay(Bound, TimeProvider.System); // until then, a read may return the value from before the delete
         away.Process.Resume();
 
         // The paused node missed the invalidations and kept its copies. No other node may return one of them.

@@ -37,7 +37,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
         Elected,
     }
 
-    [Fact, Trait("Category", "nightly")]
+    [Fact, Trait("Category", "long")]
     public Task With_three_nodes_a_rolled_back_store_is_refused_or_its_losses_are_reported() =>
         RunRoundsAsync(nodes: 3);
 
@@ -82,7 +82,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
         bool restoresVoter = withVoter && Directory.Exists(Path.Combine(copy, "voter"));
         if (restoresVoter)
         {
-            await Task.Delay(Stored); // polls: the voters store the position of the last write, so that the copy of the voter is older too
+            await Task.Delay(Stored, TimeProvider.System); // the voters store the position of the last write, so that the copy of the voter is older too
         }
 
         await keys.WriteAsync(newer.Http, KnownKeys.Numbered("key", 0, Keys / 2), $"after {round}", cluster.Tails);
@@ -90,7 +90,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
         await keys.WriteAsync(newer.Http, KnownKeys.Numbered("key", Keys, Keys / 4), $"new in {round}", cluster.Tails);
         if (!atOnce)
         {
-            await Task.Delay(Stored); // polls: the cluster must store its position without a request
+            await Task.Delay(Stored, TimeProvider.System); // the cluster must store its position without a request
         }
 
         Parallel.ForEach(cluster.Nodes, static node => node.Kill());

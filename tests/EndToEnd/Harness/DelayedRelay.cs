@@ -134,7 +134,7 @@ internal sealed class DelayedRelay : IAsyncDisposable
             TimeSpan wait = due - DateTime.UtcNow;
             if (wait > TimeSpan.Zero)
             {
-                await Task.Delay(wait, stop); // polls: simulates the delay
+                await Task.Delay(wait, TimeProvider.System, stop); // simulates the delay
             }
 
             await to.SendAsync(bytes, stop);

@@ -83,7 +83,7 @@ internal sealed class NumberedKey
         while (!stop.IsCancellationRequested)
         {
             await action();
-            await Task.Delay(TimeSpan.FromSeconds(1.0 / perSecond), CancellationToken.None); // polls: keeps the rate
+            await Task.Delay(TimeSpan.FromSeconds(1.0 / perSecond), TimeProvider.System, CancellationToken.None); // keeps the rate
         }
     }
 }

@@ -159,7 +159,7 @@ internal sealed class RedisSite : IDisposable
                 Interlocked.Increment(ref _refusals);
             }
 
-            await Task.Delay(RetryMilliseconds); // polls: a lock has no event for its release
+            await Task.Delay(TimeSpan.FromMilliseconds(RetryMilliseconds), TimeProvider.System); // a lock has no event for its release
         }
     }
 

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { Queue, QueueEvents, Worker } from 'bullmq';
 
-const BACKLOG = 5000;
-const JOBS_PER_CALL = 500;
+const BACKLOG = Number(process.env.DISTSTORE_BACKLOG);
+const JOBS_PER_CALL = BACKLOG / 10;
 
 const connection = { host: process.argv[2], port: Number(process.argv[3]) };
 const show = (label, ...values) => console.log(`${label}: ${values.join(' ')}`);

@@ -1,5 +1,6 @@
 """Runs tasks of Celery, with Redis as the broker and as the store of results. Arguments: host, port."""
 import multiprocessing
+import os
 import sys
 import tempfile
 import time
@@ -8,8 +9,8 @@ import warnings
 import redis
 from celery import Celery, chord
 
-BACKLOG = 5000
-PROCESSES = 12
+BACKLOG = int(os.environ["DISTSTORE_BACKLOG"])
+PROCESSES = min(BACKLOG // 100, 12)
 
 warnings.filterwarnings("ignore", ".*superuser")
 url = f"redis://{sys.argv[1]}:{sys.argv[2]}"
@@ -68,7 +69,7 @@ print("result:", add.delay([2, 3]).get(), chord([add.s([1, 2]), add.s([3, 4])])(
 began = time.time()
 print("delayed:", add.apply_async([[3, 4]], countdown=1).get(), time.time() - began >= 1)
 print("attempts:", flaky.delay().get())
-print("workers:", len(app.control.ping(timeout=60, limit=PROCESSES)))
+print("workers:", len(app.control.ping(timeout=60, limit=PROCESSES)) == PROCESSES)
 
 while store.exists("unacked"):
     time.sleep(0.1)

@@ -4,7 +4,7 @@
 require 'Illuminate/Queue/autoload.php';
 require 'Illuminate/Redis/autoload.php';
 
-const JOBS = 5000;
+define('JOBS', (int) getenv('DISTSTORE_BACKLOG'));
 const JOB_BYTES = 1024;
 const PROCESSES = 25;
 

@@ -1,5 +1,6 @@
 """Runs jobs of RQ in several workers, which import this file too. Arguments: host, port."""
 import multiprocessing
+import os
 import sys
 import tempfile
 import time
@@ -8,9 +9,9 @@ from datetime import timedelta
 from redis import Redis
 from rq import Queue, Retry, SimpleWorker, get_current_job
 
-BACKLOG = 5000
-JOBS_PER_TRANSACTION = 500
-WORKERS = 50  # many, because each sends about 15 commands for a job, one after the other
+BACKLOG = int(os.environ["DISTSTORE_BACKLOG"])
+JOBS_PER_TRANSACTION = BACKLOG // 10
+WORKERS = BACKLOG // 100  # many, because each sends about 15 commands for a job, one after the other
 
 
 def count(path, number):
@@ -70,7 +71,7 @@ def main():
         delayed = queue.enqueue_in(timedelta(seconds=2), "rq-jobs.add", 3, 4)  # RQ rounds down to whole seconds
         print("delayed:", result_of(delayed), time.time() - began >= 1)
         print("attempts:", result_of(queue.enqueue("rq-jobs.flaky", retry=Retry(max=1))))
-        print("workers:", SimpleWorker.count(queue=queue))
+        print("workers:", SimpleWorker.count(queue=queue) == WORKERS)
     finally:
         for worker in workers:
             worker.terminate()

@@ -3,7 +3,7 @@ require "sidekiq"
 require "sidekiq/api"
 require "tempfile"
 
-BACKLOG = 5000
+BACKLOG = Integer(ENV.fetch('DISTSTORE_BACKLOG'))
 
 Redis.silence_deprecations = true # this Sidekiq is older than its redis-rb
 Sidekiq.logger.level = :error

@@ -132,7 +132,7 @@ internal static class Scenarios
                 return false;
             }
 
-            await Task.Delay(50); // polls: the libraries have no event for it
+            await Task.Delay(50); // the libraries have no event for it
         }
 
         return true;

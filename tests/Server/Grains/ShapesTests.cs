@@ -3,29 +3,32 @@ using Diststore.Tests.Common;
 namespace Diststore.Server.Tests.Grains;
 
 /// <summary>
-/// A published release has to run beside the next one, so its shapes must not change (CONTRIBUTING.md). Until the first
-/// one is published, there is no file to compare with.
+/// Compares the shapes of messages and files with the recorded ones, so that each change shows in a diff. With
+/// <c>DISTSTORE_RECORD_SHAPES=1</c>, the test records them again.
 /// </summary>
 public sealed class ShapesTests
 {
-    // If this variable is set, the test records the shapes of a release that is to be published.
-    private const string Record = "DISTSTORE_RECORD_SHAPES";
-
     [Fact]
-    public void All_shapes_of_the_last_published_release_still_exist()
+    public void The_shapes_are_the_recorded_ones()
     {
         IReadOnlyList<string> current = Shapes.Current();
         Assert.True(current.Count > 300, $"only {current.Count} shapes were found");
-        string published = Path.Combine(Programs.Root(), "tests", "Server", "Grains", "Shapes.txt");
-        if (!string.IsNullOrEmpty(Environment.GetEnvironmentVariable(Record)))
+        string file = Path.Combine(Programs.Root(), "tests", "Server", "Grains", "Shapes.txt");
+        if (Environment.GetEnvironmentVariable("DISTSTORE_RECORD_SHAPES") == "1")
         {
-            File.WriteAllLines(published, current);
+            File.WriteAllLines(file, current);
         }
 
-        string[] gone = File.Exists(published) ? [.. File.ReadLines(published).Except(current)] : [];
+        string[] recorded = File.ReadAllLines(file);
+        string[] changes =
+        [
+            .. recorded.Except(current).Select(static shape => $"- {shape}"),
+            .. current.Except(recorded).Select(static shape => $"+ {shape}"),
+        ];
         Assert.True(
-            gone.Length == 0,
-            $"Nodes of the last release could not run beside this build. Put back what is gone, and add new ids, types or calls:\n{string.Join('\n', gone)}"
+            changes.Length == 0,
+            "The shapes have changed. If that is deliberate, record them again with DISTSTORE_RECORD_SHAPES=1.\n"
+                + string.Join('\n', changes)
         );
     }
 }

@@ -408,7 +408,7 @@ public sealed class InFlightTests : IAsyncLifetime
         {
             while (stream.Socket.Available == 0)
             {
-                await Task.Delay(20, soon.Token); // polls: there is no event to wait for
+                await Task.Delay(TimeSpan.FromMilliseconds(20), TimeProvider.System, soon.Token); // there is no event to wait for
             }
         }
         catch (Exception exception) when (exception is OperationCanceledException or ObjectDisposedException)

@@ -227,7 +227,7 @@ public sealed class NodeKeysTests : IAsyncLifetime
         await Eventually.TrueAsync(async () =>
         {
             await Task.Run(() => time.AdvanceSeconds(1));
-            await Task.Delay(20); // polls: there is no event to wait for
+            await Task.Delay(TimeSpan.FromMilliseconds(20), TimeProvider.System); // there is no event to wait for
             return (stalledSince = connections.OpenConnections.Single().Progress.StalledSince) is not null;
         });
         Assert.Equal(3 << 20, memory.ReservedBytes);
@@ -249,7 +249,7 @@ public sealed class NodeKeysTests : IAsyncLifetime
 
     private static async Task<bool> IsTakenAsync(MemoryLimiter memory, long bytes)
     {
-        await Task.Delay(20); // polls: there is no event to wait for
+        await Task.Delay(TimeSpan.FromMilliseconds(20), TimeProvider.System); // there is no event to wait for
         return memory.ReservedBytes == bytes;
     }
 

@@ -18,7 +18,7 @@ public sealed class ComparisonTests
 
     private static readonly string[] CrossingKeys = ["l0", "h0", "s0", "z0"];
 
-    [SkippableTheory]
+    [SkippableTheory, Trait("Category", "long")]
     [InlineData(2, 64, 85_000)]
     [InlineData(3, 64, 85_000)]
     [InlineData(2, 4096, 15_000)]

@@ -9,13 +9,15 @@ using Diststore.Silo.Settings;
 using Diststore.Tests.Common;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using Xunit.Abstractions;
 
 namespace Diststore.Server.Tests.Silo;
 
 /// <summary><c>/metrics</c> of real nodes.</summary>
 [Collection("environment")] // which all of the process share
-public sealed partial class MetricsTests : IDisposable
+public sealed partial class MetricsTests(ITestOutputHelper output) : IDisposable
 {
     private readonly TempDirectory _data = new();
 
@@ -36,6 +38,7 @@ public sealed partial class MetricsTests : IDisposable
         await using Clustering clustering = await Clustering.OpenAsync(options.Nodes[0], NullLoggerFactory.Instance);
         using var console = new ConsoleLog(options.Configuration);
         using var logs = new NodeLogs(options, console);
+        logs.ProcessLog.Loggers.AddXUnit(output);
         await using var nodes = new NodeGroup(options, logs, clustering, console);
         await nodes.StartAsync(CancellationToken.None);
         using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false }) { BaseAddress = Base };

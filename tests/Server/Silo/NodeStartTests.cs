@@ -7,12 +7,14 @@ using Diststore.Silo.Membership;
 using Diststore.Silo.Settings;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using Xunit.Abstractions;
 
 namespace Diststore.Server.Tests.Silo;
 
 /// <summary>A node that starts while voters come and go, as on a slow machine.</summary>
-public sealed class NodeStartTests
+public sealed class NodeStartTests(ITestOutputHelper output)
 {
     [Fact, Trait("Category", "long")]
     public async Task A_node_waits_if_the_voters_do_not_answer_while_its_silo_starts()
@@ -32,6 +34,7 @@ public sealed class NodeStartTests
         var clustering = new LeavingVoters(voters);
         using var console = new ConsoleLog(options.Configuration);
         using var logs = new NodeLogs(options, console);
+        logs.ProcessLog.Loggers.AddXUnit(output);
         await using var nodes = new NodeGroup(options, logs, clustering, console);
         await nodes.StartAsync(CancellationToken.None);
         Assert.False(nodes.State.IsReady);
@@ -91,12 +94,7 @@ public sealed class NodeStartTests
     }
 
     // The first three ports are those for HTTP, for the silo and for gateways.
-    private static async Task WithNodeAsync(
-        Clustering clustering,
-        int[] ports,
-        string[] settings,
-        Func<NodeGroup, Task> test
-    )
+    private async Task WithNodeAsync(Clustering clustering, int[] ports, string[] settings, Func<NodeGroup, Task> test)
     {
         using var data = new TempDirectory();
         string[] all =
@@ -112,6 +110,7 @@ public sealed class NodeStartTests
         StartupOptions options = Startup.Read([.. all.Select(static setting => $"--Diststore:{setting}")]);
         using var console = new ConsoleLog(options.Configuration);
         using var logs = new NodeLogs(options, console);
+        logs.ProcessLog.Loggers.AddXUnit(output);
         await using var nodes = new NodeGroup(options, logs, clustering, console);
         await nodes.StartAsync(CancellationToken.None);
         await test(nodes);

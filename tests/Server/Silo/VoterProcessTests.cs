@@ -299,7 +299,7 @@ public sealed class VoterProcessTests
             await voters
                 .Register(1)
                 .ReportAliveAsync(new SignOfLife("old", DateTime.UnixEpoch.AddSeconds(second), live));
-            await Task.Delay(TimeSpan.FromSeconds(1)); // polls: live nodes report again and again
+            await Task.Delay(TimeSpan.FromSeconds(1), TimeProvider.System); // live nodes report again and again
             if (since is "an election" or "a view in an empty register" && second == 2)
             {
                 await StoreAsync(ViewOf("new"));

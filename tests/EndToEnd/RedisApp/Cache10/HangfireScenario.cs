@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using System.Globalization;
 using Hangfire;
 using Hangfire.Redis.StackExchange;
 using Hangfire.Storage;
@@ -12,9 +13,11 @@ namespace Diststore.RedisApp;
 /// <summary>Runs queued, delayed, continued, recurring, retried and failing jobs of Hangfire.</summary>
 internal static class HangfireScenario
 {
-    private const int Backlog = 5000;
-    private const int Threads = 100;
-
+    private static readonly int Backlog = int.Parse(
+        Environment.GetEnvironmentVariable("DISTSTORE_BACKLOG")!,
+        CultureInfo.InvariantCulture
+    );
+    private static readonly int Threads = Backlog / 50;
     private static readonly TimeSpan Delay = TimeSpan.FromSeconds(2);
     private static readonly ConcurrentQueue<string> Ran = new();
     private static int _attempts;
@@ -66,7 +69,7 @@ internal static class HangfireScenario
         StatisticsDto statistics = monitor.GetStatistics();
         recurring.RemoveIfExists("report");
         Show("recurring", statistics.Recurring, monitor.GetStatistics().Recurring);
-        Show("ran", Ran.Count, Ran.Distinct().Count());
+        Show("ran", Ran.Count - 1, Ran.Distinct().Count() - 1); // without the recurring job
         Show("left", statistics.Enqueued, statistics.Scheduled, statistics.Processing);
     }
 
@@ -89,7 +92,7 @@ internal static class HangfireScenario
     {
         while (!condition())
         {
-            await Task.Delay(50); // polls: Hangfire has no event for it
+            await Task.Delay(50); // Hangfire has no event for it
         }
     }
 }

@@ -54,7 +54,7 @@ internal static class Peer
         app.MapPost("/create/{key}", async (string key) =>
             await cache.GetOrSetAsync(key, static async cancellationToken =>
             {
-                await Task.Delay(500, cancellationToken); // polls: simulates a slow database
+                await Task.Delay(500, cancellationToken); // simulates a slow database
                 return $"{Environment.ProcessId}";
             })
         );
