@@ -32,20 +32,11 @@ step() { # MINUTES NAME COMMAND...
   esac
 }
 
-# Runs tests, and keeps their results for the report.
+# Runs tests, and keeps their results for the report. A step without a test fails, because its filter must be wrong.
 tests() { # MINUTES NAME ARGUMENT...
-  step "$1" "$2" dotnet test -c Release --no-build --nologo --results-directory "$results/tests" --logger trx "${@:3}"
-}
-
-# Runs the tests of a category, project by project, because two clusters at once overload a small machine.
-# The time limit is for all projects together.
-category() { # MINUTES CATEGORY
-  local until=$((SECONDS + $1 * 60)) project minutes
-  for project in $(grep -rl --include='*.cs' "Trait(\"Category\", \"$2\")" tests | cut -d/ -f1,2 | sort -u); do
-    minutes=$(((until - SECONDS) / 60))
-    if ((minutes < 1)); then fail "no time left for the $2 tests of $project"; continue; fi
-    tests "$minutes" "$project, $2" "$project" --filter "Category=$2"
-  done
+  local folder=$results/tests/${#times[@]}
+  step "$1" "$2" dotnet test -c Release --no-build --nologo --results-directory "$folder" --logger trx "${@:3}"
+  grep -rqs '<UnitTestResult ' "$folder" || fail "$2: no test ran"
 }
 
 # Installs missing programs. Each pair is program:package.
@@ -62,16 +53,22 @@ install() {
     { tail -20 "$results/apt.log"; exit 1; }
 }
 
-# Builds everything, with all analyzers. The tests with real processes then start the published node, which has machine code, as a release does.
+# Builds everything with all analyzers, and installs what the tests need meanwhile. The tests with real processes then start
+# the published node, which has machine code, as a release does.
 build() {
+  install_for_tests >"$results/install.log" 2>&1 &
+  local installing=$!
   # A compiler server of its own. If a server that an earlier build left does not answer, each project waits for it
   # and then starts a new compiler, so the build takes several times as long.
   export SharedCompilationId=${results##*/}.compiler
   step 5 "restore" dotnet restore Diststore.Orleans.sln -v quiet
-  ((${#failures[@]})) || step 15 "build" dotnet build Diststore.Orleans.sln -c Release --no-restore --nologo -v minimal -p:CheckAll=true
+  ((${#failures[@]})) || step 10 "build" dotnet build Diststore.Orleans.sln -c Release --no-restore --nologo -v minimal -p:CheckAll=true
   export DISTSTORE_PROGRAMS=$results/published
-  ((${#failures[@]})) || step 4 "publish" dotnet publish src/Silo -c Release -o "$DISTSTORE_PROGRAMS/src/Silo" --nologo -v quiet
+  ((${#failures[@]})) ||
+    step 4 "publish" dotnet publish src/Silo -c Release -o "$DISTSTORE_PROGRAMS/src/Silo" --nologo -v quiet -p:BuildProjectReferences=false
   chmod o+x "$results"
+  wait $installing || fail "installing"
+  cat "$results/install.log"
   ((${#failures[@]} == 0)) || report
 }
 
@@ -107,29 +104,26 @@ report() {
   exit $((failed > 0))
 }
 
-install ip:iproute2 iptables:iptables curl:curl strace:strace tcpdump:tcpdump faketime:faketime chromium:chromium npm:npm redis-server:redis-server \
-  redis-cli:redis-tools php:php-cli /usr/share/doc/php-redis/copyright:php-redis ruby:ruby /usr/share/doc/ruby-redis/copyright:ruby-redis \
-  /usr/lib/python3/dist-packages/redis/__init__.py:python3-redis /usr/lib/python3/dist-packages/flask_caching/__init__.py:python3-flask-caching \
-  /usr/share/php/Illuminate/Cache/autoload.php:php-illuminate-cache /usr/share/php/Illuminate/Redis/autoload.php:php-illuminate-redis \
-  /usr/share/php/Illuminate/Queue/autoload.php:php-illuminate-queue /usr/share/php/Illuminate/Broadcasting/autoload.php:php-illuminate-broadcasting \
-  /usr/share/php/Symfony/Component/Cache/autoload.php:php-symfony-cache sidekiq:ruby-sidekiq \
-  /usr/lib/python3/dist-packages/celery/__init__.py:python3-celery /usr/lib/python3/dist-packages/rq/__init__.py:python3-rq
-
-# Debian's redis-py has no near cache. Only the test of that cache uses this one.
+# Debian's redis-py has no near cache, and its Redis lacks two types that the import must report. Only those tests use these.
 export DISTSTORE_REDIS_PY=$results/redis-py
-if command -v micromamba >/dev/null; then
-  timeout 3m micromamba create -q -y -p "$DISTSTORE_REDIS_PY" -c conda-forge --no-deps redis-py=7.4.0 # without a Python, it lands at the top
-else
-  install pip:python3-pip
-  timeout 3m pip install -q --target "$DISTSTORE_REDIS_PY" redis==7.4.0
-fi >"$results/redis-py.log" 2>&1 || tail -20 "$results/redis-py.log"
+if command -v micromamba >/dev/null; then export REDIS_8_SERVER=$results/redis-8/bin/redis-server; fi
 
-# Debian's Redis lacks two types that the import must report.
-if command -v micromamba >/dev/null; then
-  export REDIS_8_SERVER=$results/redis-8/bin/redis-server
-  timeout 3m micromamba create -q -y -p "$results/redis-8" -c conda-forge redis-server=8.8.0 >"$results/redis-8.log" 2>&1 ||
-    tail -20 "$results/redis-8.log"
-fi
+install_for_tests() {
+  install ip:iproute2 iptables:iptables curl:curl strace:strace tcpdump:tcpdump faketime:faketime chromium:chromium npm:npm redis-server:redis-server \
+    redis-cli:redis-tools php:php-cli /usr/share/doc/php-redis/copyright:php-redis ruby:ruby /usr/share/doc/ruby-redis/copyright:ruby-redis \
+    /usr/lib/python3/dist-packages/redis/__init__.py:python3-redis /usr/lib/python3/dist-packages/flask_caching/__init__.py:python3-flask-caching \
+    /usr/share/php/Illuminate/Cache/autoload.php:php-illuminate-cache /usr/share/php/Illuminate/Redis/autoload.php:php-illuminate-redis \
+    /usr/share/php/Illuminate/Queue/autoload.php:php-illuminate-queue /usr/share/php/Illuminate/Broadcasting/autoload.php:php-illuminate-broadcasting \
+    /usr/share/php/Symfony/Component/Cache/autoload.php:php-symfony-cache sidekiq:ruby-sidekiq \
+    /usr/lib/python3/dist-packages/celery/__init__.py:python3-celery /usr/lib/python3/dist-packages/rq/__init__.py:python3-rq
+  if command -v micromamba >/dev/null; then
+    timeout 3m micromamba create -q -y -p "$DISTSTORE_REDIS_PY" -c conda-forge --no-deps redis-py=7.4.0 # without a Python, it lands at the top
+    timeout 3m micromamba create -q -y -p "$results/redis-8" -c conda-forge redis-server=8.8.0
+  else
+    install pip:python3-pip
+    timeout 3m pip install -q --target "$DISTSTORE_REDIS_PY" redis==7.4.0
+  fi
+}
 
 # A small disk for the tests that fill one.
 mkdir "$small"

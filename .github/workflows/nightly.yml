@@ -11,7 +11,11 @@ permissions:
 jobs:
   nightly:
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 70
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [lint, processes, faults, redis, jobs, mutations, seeds-1, seeds-2, seeds-3, seeds-4, fuzz, volume-1, volume-2, package, containers]
     # As in ci.yml. Overlay mounts need the volumes, because the container's root is an overlay itself.
     container:
       image: node:22-bookworm
@@ -23,4 +27,4 @@ jobs:
       - uses: ./.github/actions/setup
       # Otherwise the script would use the runner's Docker engine, whose loopback this container cannot reach.
       - run: umount /var/run/docker.sock
-      - run: .ci/nightly
+      - run: .ci/nightly ${{ matrix.part }}
