@@ -139,11 +139,14 @@ public sealed class VoterProcessTests
             .SelectMany(number => Directory.GetFiles(voters.SettingsOf(number).VoterPath))
             .ToDictionary(static file => file, File.ReadAllBytes);
         await Task.WhenAll(Enumerable.Range(0, 3).Select(number => voters.StartAsync(number)));
-        await PutAsync(voters.Register(), "newer");
-        await PutAsync(voters.Register(), "new"); // with the counts that the first change led to
 
-        await StopAllAsync();
-        Restore(1);
+        // With three voters, the changes could pass without one of these two, and the last would not notice the
+        // restore.
+        await voters.StopAsync(0);
+        await PutAsync(voters.Register(2), "newer");
+        await PutAsync(voters.Register(2), "new"); // with the counts that the first change led to
+
+        await voters.StopAsync(1); await voters.StopAsync(2); Restore(1);
         await voters.StartAsync(2, joins: false);
         await FailsAsync(
             () => voters.JoinAsync(1, join),
