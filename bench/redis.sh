@@ -7,6 +7,7 @@
 #   peers    GET and SET, against the peers
 #   queues   LPUSH, RPOP and a rate limit's script, against our own SET
 #   sizes    commands on collections of KEYS elements, against the same on 1,000 elements
+#   reads    LRANGE and ZSCORE on collections of KEYS elements, alone and beside 50 writers
 #   steady   SET at full speed for some minutes
 #   jobs     jobs of BullMQ, against Valkey
 #   backlog  BRPOP from a list of KEYS jobs, against the same from 10,000
@@ -59,7 +60,7 @@ replace_nodes() { # OPTION...
   rm -r "$work/data"
   start_nodes "$@"
 }
-selected() { [[ " ${BENCH_CASES:-peers queues sizes steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
+selected() { [[ " ${BENCH_CASES:-peers queues sizes reads steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
 if selected jobs || selected backlog || selected wakeups || selected blocked; then
   need_node_packages workers.js
 fi
@@ -162,11 +163,14 @@ beside_puts() {
   echo $(((p99 + 500) / 1000)) >>"$work/$1.puts"
 }
 
-compare_sizes() {
+fill_collections() {
   for type in list hash sorted; do
     say "filling the $type after $SECONDS s"
     for size in 1000 "$keys"; do rate primary fill-$type 4 1 "$size" >/dev/null; done
   done
+}
+
+compare_sizes() {
   echo
   echo "| 50 connections, a second | 1,000 elements | $keys elements | cost | target | PUTs meanwhile, 99 % in ms | target |"
   echo "| --- | --- | --- | --- | --- | --- | --- |"
@@ -179,6 +183,23 @@ compare_sizes() {
     cost=$(ratio_of 1000 "$keys") p99=$(median "$work/$keys.puts")
     echo "| \`${load[0]^^}\` | $(median "$work/1000.rates") | $(median "$work/$keys.rates") |" \
       "$cost | $max_cost, $(met "$cost" '<=' $max_cost) | $p99 | $max_put_ms, $(met "$p99" '<' $max_put_ms) |"
+  done
+}
+
+# --- Reads of large collections, while 50 other connections send SET, or not.
+compare_reads() {
+  echo
+  echo "| 50 connections, $keys elements, a second | alone | beside 50 writers | the writers meanwhile |"
+  echo "| --- | --- | --- | --- |"
+  for command in lrange zscore; do
+    for ((round = 0; round <= rounds; round++)); do
+      if ((round <= 1)); then rm -f "$work"/*.rates; fi # the first round warms up
+      rate primary $command 50 1 >>"$work/alone.rates"
+      rate primary set 50 1 >>"$work/writers.rates" &
+      rate primary $command 50 1 >>"$work/beside.rates"
+      wait $!
+    done
+    echo "| \`${command^^}\` | $(median "$work/alone.rates") | $(median "$work/beside.rates") | $(median "$work/writers.rates") |"
   done
 }
 
@@ -290,7 +311,9 @@ echo
 echo "\`bench/redis.sh $rounds $seconds $keys\`: medians, values of 100 bytes, $(nproc) cores for all processes, $disk."
 if selected peers; then compare_peers; fi
 if selected queues; then compare_queues; fi
+if selected sizes || selected reads; then fill_collections; fi
 if selected sizes; then compare_sizes; fi
+if selected reads; then compare_reads; fi
 if selected jobs; then compare_jobs; fi
 if selected backlog; then compare_backlogs; fi
 if selected steady && ((minutes > 1)); then run_steadily; fi

@@ -61,7 +61,7 @@ internal sealed class RedisLoad
         _numberOffsets = [.. Regex.Matches(request, Number).Select(static match => match.Index)];
         _numbersPerElement = Math.Max(1, _numberOffsets.Length / _depth / ElementsPerFill);
         _expected = Encoding.ASCII.GetBytes(expected);
-        _buffer = new byte[_expected.Length + (_depth * Number.Length)];
+        _buffer = new byte[_expected.Length + (expected.Count(Digits) * Number.Length)];
     }
 
     /// <summary>Runs the load, and prints the commands per second.</summary>
@@ -110,6 +110,7 @@ internal sealed class RedisLoad
         string value = new('x', valueBytes);
         string numbered = Number.PadRight(valueBytes, 'x');
         string bulk = $"${value.Length}\r\n{value}\r\n";
+        string element = $"${numbered.Length}\r\n{Digits}{numbered[Number.Length..]}\r\n";
         string list = $"list:{_keys}";
         string hash = $"hash:{_keys}";
         string sorted = $"sorted:{_keys}";
@@ -120,7 +121,11 @@ internal sealed class RedisLoad
             "fill" => (["SET", Key, value, "EX", "86400"], "+OK\r\n"),
             "limit" => (["EVALSHA", LoadScript(), "1", "limit", "60000"], Integer),
             "lpush" => (["LPUSH", list, numbered], Integer),
-            "rpop" => (["RPOP", list], $"${numbered.Length}\r\n{Digits}{numbered[Number.Length..]}\r\n"),
+            "rpop" => (["RPOP", list], element),
+            "lrange" => (
+                ["LRANGE", list, $"{_keys / 2}", $"{(_keys / 2) + 9}"],
+                "*10\r\n" + string.Concat(Enumerable.Repeat(element, 10))
+            ),
             "hset" => (["HSET", hash, Key, numbered], ":0\r\n"),
             "zadd" => (["ZADD", sorted, Number, Key], ":0\r\n"),
             "zrank" => (["ZRANK", sorted, Key], Integer),

@@ -14,8 +14,8 @@ namespace Diststore.Contracts;
 /// occurs twice is written only once. In a sync with thousands of entries per page, this tracking would dominate the
 /// cost.
 /// <para>
-/// Format: the entry's version (epoch and sequence), flags (1: tombstone, 2: expires, 4: has a media type), UTC ticks
-/// of the expiry, media type, key, value. Numbers are little-endian. A string is written as its length, followed by its
+/// Format: the entry's version (epoch and sequence), flags (1: tombstone, 2: expires), UTC ticks
+/// of the expiry, format, key, value. Numbers are little-endian. A string is written as its length, followed by its
 /// UTF-8 bytes.
 /// </para>
 /// <para>
@@ -28,8 +28,7 @@ public sealed class EntryCodec : IFieldCodec<Entry>
 {
     private const byte TombstoneFlag = 1;
     private const byte ExpiresFlag = 2;
-    private const byte ContentTypeFlag = 4;
-    private const int FixedBytes = (2 * sizeof(long)) + 1 + sizeof(int); // epoch, sequence, flags, length of the key
+    private const int FixedBytes = (2 * sizeof(long)) + 1 + (2 * sizeof(int)); // version, flags, two lengths
 
     /// <inheritdoc/>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
@@ -51,11 +50,10 @@ public sealed class EntryCodec : IFieldCodec<Entry>
         writer.WriteFieldHeader(fieldIdDelta, expectedType, typeof(Entry), WireType.LengthPrefixed);
         // Orleans' interface calls the entry `value`, so `value.Value` is the entry's value.
         int keyBytes = Encoding.UTF8.GetByteCount(value.Key);
-        int contentTypeBytes = value.ContentType is null ? 0 : Encoding.UTF8.GetByteCount(value.ContentType);
+        byte[] format = value.Format.Encode();
         int expiryFieldBytes = value.ExpiresAt is null ? 0 : sizeof(long);
-        int contentTypeFieldBytes = value.ContentType is null ? 0 : sizeof(int) + contentTypeBytes;
         int valueBytes = value.Value?.Length ?? 0;
-        writer.WriteVarUInt32((uint)(FixedBytes + expiryFieldBytes + contentTypeFieldBytes + keyBytes + valueBytes));
+        writer.WriteVarUInt32((uint)(FixedBytes + expiryFieldBytes + format.Length + keyBytes + valueBytes));
 
         writer.WriteInt64(value.Version.Epoch);
         writer.WriteInt64(value.Version.Sequence);
@@ -65,12 +63,8 @@ public sealed class EntryCodec : IFieldCodec<Entry>
             writer.WriteInt64(expiresAt.UtcTicks);
         }
 
-        if (value.ContentType is not null)
-        {
-            writer.WriteInt32(contentTypeBytes);
-            WriteText(ref writer, value.ContentType, contentTypeBytes);
-        }
-
+        writer.WriteInt32(format.Length);
+        writer.Write(format);
         writer.WriteInt32(keyBytes);
         WriteText(ref writer, value.Key, keyBytes);
         writer.Write(value.Value);
@@ -81,8 +75,7 @@ public sealed class EntryCodec : IFieldCodec<Entry>
     {
         int tombstone = entry.IsTombstone ? TombstoneFlag : 0;
         int expires = entry.ExpiresAt is null ? 0 : ExpiresFlag;
-        int contentType = entry.ContentType is null ? 0 : ContentTypeFlag;
-        return (byte)(tombstone | expires | contentType);
+        return (byte)(tombstone | expires);
     }
 
     // Replaces Orleans' method for writing strings. That method has a bug: it throws if a string has 512 bytes or more,
@@ -126,13 +119,7 @@ public sealed class EntryCodec : IFieldCodec<Entry>
             expiresAt = new DateTimeOffset(reader.ReadInt64(), TimeSpan.Zero);
         }
 
-        string? contentType = null;
-        if ((flags & ContentTypeFlag) != 0)
-        {
-            uint contentTypeBytes = reader.ReadUInt32();
-            contentType = Entry.SharedContentType(StringCodec.ReadRaw(ref reader, contentTypeBytes));
-        }
-
+        ValueFormat format = ValueFormat.Decode(reader.ReadBytes(reader.ReadUInt32()));
         uint keyBytes = reader.ReadUInt32();
         string key = StringCodec.ReadRaw(ref reader, keyBytes);
         long valueBytes = end - reader.Position;
@@ -145,7 +132,7 @@ public sealed class EntryCodec : IFieldCodec<Entry>
 
         byte[] value = reader.ReadBytes((uint)valueBytes);
         bool isTombstone = (flags & TombstoneFlag) != 0;
-        return new Entry(key, isTombstone ? null : value, contentType, new LogPosition(epoch, sequence), expiresAt);
+        return new Entry(key, isTombstone ? null : value, format, new LogPosition(epoch, sequence), expiresAt);
     }
 }
 

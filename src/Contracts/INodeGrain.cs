@@ -51,7 +51,11 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
 
     /// <summary>Runs a transaction on the masters. The node forwards a cancellation to the primary.</summary>
     [Alias("Write")]
-    Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default);
+    Task<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken = default);
+
+    /// <summary>Evaluates commands that cannot write.</summary>
+    [Alias("Query")]
+    Task<QueryResult> QueryAsync(CommandRequest request);
 
     /// <summary>Deletes the keys with a prefix.</summary>
     [Alias("Delete")]

@@ -7,6 +7,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes;
 using Diststore.Core.Nodes.Reads;
 using Diststore.Core.Nodes.Writes;
 using Diststore.Gateway.Settings;
@@ -261,6 +262,17 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     /// <inheritdoc/>
+    public async ValueTask<QueryResult> QueryAsync(CommandRequest request)
+    {
+        // A slow query must not get its node ejected, so it has the longer timeout.
+        QueryResult? result = await ReadFromAnyNodeAsync(
+            grain => grain.QueryAsync(request),
+            timeout: NodePool.CallTimeout
+        );
+        return result ?? new QueryResult(Pipelines: null, NoNodeAnswersReason);
+    }
+
+    /// <inheritdoc/>
     public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
     {
         ListResult? result = await ReadFromAnyNodeAsync(
@@ -322,8 +334,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     /// <inheritdoc/>
-    public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default) =>
-        RunWithinWriteLimitAsync(transaction.SizeBytes, () => WriteAndKeepCopyAsync(transaction, cancellationToken));
+    public ValueTask<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken = default) =>
+        RunWithinWriteLimitAsync(request.SizeBytes, () => WriteAndKeepCopyAsync(request, cancellationToken));
 
     private async ValueTask<WriteResult> RunWithinWriteLimitAsync(int bytes, Func<ValueTask<WriteResult>> write)
     {
@@ -343,7 +355,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     private async ValueTask<WriteResult> WriteAndKeepCopyAsync(
-        Transaction transaction,
+        PrimaryRequest request,
         CancellationToken cancellationToken
     )
     {
@@ -353,8 +365,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         }
 
         long sentAt = _time.GetTimestamp();
-        WriteResult result = await WriteToAnyNodeAsync(grain => SendWriteAsync(grain, transaction, cancellationToken));
-        _copies?.OnWritten(transaction, result, _time.GetElapsedTime(sentAt));
+        WriteResult result = await WriteToAnyNodeAsync(grain => SendWriteAsync(grain, request, cancellationToken));
+        _copies?.OnWritten(request, result, _time.GetElapsedTime(sentAt));
 
         // The write may have failed because the node is cut off from the primary. MembershipWatcher polls only a few
         // nodes, and may not notice the cut. So the node is ejected until it passes a probe of MembershipWatcher. The
@@ -375,13 +387,13 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     // result, because WriteToAnyNodeAsync would eject the node for an exception.
     private static async Task<WriteResult> SendWriteAsync(
         INodeGrain grain,
-        Transaction transaction,
+        PrimaryRequest request,
         CancellationToken cancellationToken
     )
     {
         try
         {
-            return await grain.WriteAsync(transaction, cancellationToken);
+            return await grain.WriteAsync(request, cancellationToken);
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
@@ -640,7 +652,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     // reply is accepted. Returns the last reply, or null if no node has replied.
     private async ValueTask<TResult?> ReadFromAnyNodeAsync<TResult>(
         Func<INodeGrain, Task<TResult>> call,
-        Func<TResult, bool>? isFinal = null
+        Func<TResult, bool>? isFinal = null,
+        TimeSpan? timeout = null
     )
         where TResult : class
     {
@@ -654,7 +667,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
             try
             {
-                lastResult = await CallAsync(node, call, NodePool.ReadTimeout);
+                lastResult = await CallAsync(node, call, timeout ?? NodePool.ReadTimeout);
                 if (isFinal is null || isFinal(lastResult))
                 {
                     return lastResult;

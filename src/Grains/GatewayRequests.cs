@@ -10,14 +10,18 @@ namespace Diststore.Grains;
 /// crash the primary.
 /// </summary>
 /// <param name="maxValueBytes">The largest value that clients may write.</param>
-internal sealed class GatewayRequests(int maxValueBytes)
+/// <param name="engine">Checks commands. Without it, all commands are invalid.</param>
+internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
 {
     private const int MaxContentTypeLength = 255;
     private const int FingerprintBytes = 32; // a SHA-256
     private const int MaxGatewayNameLength = 255;
 
+    // The size of the largest request without its longest value. A key counts as an argument and as a string.
+    private const long MaxCommandBytes = 8 * Command.MaxBytes;
+
     // Far above any real time. The primary adds these times up, and the sum must not overflow.
-    private static readonly TimeSpan MaxClientTime = TimeSpan.FromDays(1);
+    private static readonly TimeSpan MaxExpectedCost = TimeSpan.FromDays(1);
 
     /// <summary>Checks a key.</summary>
     /// <exception cref="ArgumentException">The key is invalid.</exception>
@@ -82,52 +86,50 @@ internal sealed class GatewayRequests(int maxValueBytes)
                 $"the media type takes at most {MaxContentTypeLength} printable ASCII characters"
             );
         }
-
-        if (PagedValues.TreeOf(contentType) is not null)
-        {
-            throw new ArgumentException("only Redis commands can write the media type of a paged key");
-        }
     }
 
     /// <summary>
-    /// Checks a transaction, and returns it. Lowers <see cref="Transaction.MaxBytes"/> to this node's limit for values
-    /// if necessary. The primary then enforces that limit on the values that the transaction produces.
+    /// Checks a write, and returns it. Lowers <see cref="PrimaryRequest.MaxBytes"/> to this node's limit for values if
+    /// necessary. The primary then enforces that limit on the values that the write produces.
     /// </summary>
-    /// <exception cref="ArgumentException">The transaction is invalid.</exception>
-    public Transaction Check(Transaction transaction)
+    /// <exception cref="ArgumentException">The write is invalid.</exception>
+    public PrimaryRequest Check(PrimaryRequest request)
     {
-        CheckCounts(transaction);
-        if (transaction.IdempotencyToken is { } token && !IsValidIdempotencyToken(token))
+        if (request.IdempotencyToken is { } token && !IsValidIdempotencyToken(token))
         {
             throw new ArgumentException("the idempotency token is not valid");
         }
 
-        if (transaction.ClientTime < TimeSpan.Zero || transaction.ClientTime > MaxClientTime)
+        if (request is Transaction transaction)
         {
-            throw new ArgumentException("the time of the client's previous run is not valid");
+            CheckTransaction(transaction);
+        }
+        else if (!IsValid((CommandRequest)request))
+        {
+            throw new ArgumentException("the commands are not valid");
         }
 
-        if (transaction.Commands is { } commands && !IsValidRun(commands, transaction))
-        {
-            throw new ArgumentException("the run of commands is not valid");
-        }
+        return request.MaxBytes <= maxValueBytes ? request : request with { MaxBytes = maxValueBytes };
+    }
 
-        foreach (KeyCondition condition in transaction.Conditions)
-        {
-            CheckCondition(condition);
-        }
+    /// <summary>Checks a request like a write, and that it has only queries.</summary>
+    public CommandRequest CheckQuery(CommandRequest request)
+    {
+        request = (CommandRequest)Check(request);
+        return request.Commands.All(static command => command.IsQuery)
+            ? request
+            : throw new ArgumentException("a command of the query can write");
+    }
 
-        foreach (Write operation in transaction.Operations)
-        {
-            CheckOperation(operation);
-        }
-
+    private void CheckTransaction(Transaction transaction)
+    {
+        CheckCounts(transaction);
+        Array.ForEach(transaction.Conditions, CheckCondition);
+        Array.ForEach(transaction.Operations, CheckOperation);
         if (HasDuplicateKeys(transaction.Operations))
         {
             throw new ArgumentException("the transaction has two operations for one key");
         }
-
-        return transaction.MaxBytes <= maxValueBytes ? transaction : transaction with { MaxBytes = maxValueBytes };
     }
 
     // The statistics are later written as JSON, which has no infinity and no NaN.
@@ -199,65 +201,20 @@ internal sealed class GatewayRequests(int maxValueBytes)
     private static bool HasDuplicateKeys(Write[] operations) =>
         operations.Length > 1 && operations.DistinctBy(static operation => operation.Key).Count() < operations.Length;
 
-    // A run is a transaction that has Redis commands instead of operations. The idempotency token of a run, if there is
-    // one, must be short-lived.
-    private bool IsValidRun(Command[] commands, Transaction run)
+    // The engine comes first, because the properties of a malformed command throw.
+    private bool IsValid(CommandRequest request)
     {
-        if (commands.Length == 0 || run.Operations.Length > 0)
+        bool hasEmptyPipeline = request.Pipelines.Any(static pipeline => pipeline is null or []);
+        if (hasEmptyPipeline || engine is null || !request.Commands.All(engine.IsValid))
         {
             return false;
         }
 
-        if (run.IdempotencyToken is { IsShortLived: false })
-        {
-            return false;
-        }
-
-        if (run.RunLengths is { } lengths && !AreValidRunLengths(lengths, commands.Length))
-        {
-            return false;
-        }
-
-        return commands.All(IsValidWithParts) && run.KeyCount <= Command.MaxKeys + Transaction.MaxConditions;
-    }
-
-    private static bool AreValidRunLengths(int[] lengths, int commandCount) =>
-        lengths.All(static length => length > 0) && lengths.Sum(static length => (long)length) == commandCount;
-
-    // The parts of a command are the commands of a Redis transaction (MULTI). A part may not have parts of its own.
-    private bool IsValidWithParts(Command command)
-    {
-        if (!IsValidCommand(command))
-        {
-            return false;
-        }
-
-        if (command.Parts is null)
-        {
-            return command.Versions is null;
-        }
-
-        // The keys of a transaction itself are the watched ones. Its work includes that of its parts.
-        return (command.Versions?.Length ?? 0) == command.Keys.Length
-            && command.Parts.All(part => IsValidCommand(part) && part.Parts is null && part.Work <= command.Work);
-    }
-
-    private bool IsValidCommand(Command? command)
-    {
-        if (command?.Arguments is null || command.Arguments.Length == 0 || command.Keys is null)
-        {
-            return false;
-        }
-
-        if (!Enum.IsDefined(command.Work) || command.Scope is { Database: < 0 } or { AllowedPrefix: null })
-        {
-            return false;
-        }
-
-        // An argument can be a key, and a key may be longer than maxValueBytes. So arguments up to Command.MaxBytes are
-        // always allowed. A null argument makes the comparison false.
-        return command.Arguments.All(argument => argument?.Length <= Math.Max(maxValueBytes, Command.MaxBytes))
-            && command.Keys.All(static key => key is not null && KeyRules.FindError(key) is null);
+        Check([.. request.ListKeys()], Command.MaxKeys);
+        return request.IdempotencyToken is not { IsShortLived: false }
+            && request.ExpectedCost >= TimeSpan.Zero
+            && request.ExpectedCost <= MaxExpectedCost
+            && request.SizeBytes <= maxValueBytes + MaxCommandBytes;
     }
 
     private static bool IsValidIdempotencyToken(IdempotencyToken token) =>

@@ -59,9 +59,9 @@ internal sealed class NodeGrain(
         return ServingNode().GetSnapshotAsync(query);
     }
 
-    public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken)
+    public async Task<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken)
     {
-        WriteResult result = await ServingNode().WriteAsync(gatewayRequests.Check(transaction), cancellationToken);
+        WriteResult result = await ServingNode().WriteAsync(gatewayRequests.Check(request), cancellationToken);
 
         // Unavailable means that nothing was written. So if this node has begun to stop meanwhile, the gateway can
         // safely try another node.
@@ -72,6 +72,11 @@ internal sealed class NodeGrain(
 
         return result;
     }
+
+    public Task<QueryResult> QueryAsync(CommandRequest request) =>
+        ServingNode().QueryAsync(gatewayRequests.CheckQuery(request)).AsTask();
+
+    public Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request) => node.QueryOnPrimaryAsync(request);
 
     public Task<MessageReply> ExchangeAsync(MessageRequest request)
     {

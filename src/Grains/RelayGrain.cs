@@ -82,6 +82,8 @@ internal sealed class RelayGrain(ITransport transport) : Grain, IRelayGrain
 
     public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) => Target.ListFromPrimaryAsync(query);
 
+    public Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request) => Target.QueryOnPrimaryAsync(request);
+
     public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) => Target.ExchangeOnPrimaryAsync(request);
 
     public Task<WatchReply> WatchAsync(ChangesQuery query) => Target.WatchAsync(query);

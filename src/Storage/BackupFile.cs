@@ -30,7 +30,7 @@ internal readonly record struct DatedEntry(Entry Entry, DateTimeOffset OrderedAt
 internal static class BackupFile
 {
     /// <summary>Increase this if the format changes. Backups of other formats cannot be read.</summary>
-    public const int Format = 3;
+    public const int Format = 4;
 
     private const int MaxRowBytes = 1 << 30;
     private const int FirstBufferBytes = 1 << 20; // the buffer of a longer row grows while the row is read

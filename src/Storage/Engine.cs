@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Text;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
 
@@ -61,6 +62,13 @@ internal sealed class Engine : IDisposable
     /// RocksDB's own sequence number of its last write. This number is unrelated to the sequence of a log position.
     /// </summary>
     public long Sequence => _db.Sequence;
+
+    /// <summary>The ranges of entries that scans can skip.</summary>
+    public TombstoneRanges TombstoneRanges { get; } = new();
+
+    /// <summary>For each <see cref="TaskKind"/>, the beginning of its part of the expiry index.</summary>
+    public ExpiryScanWatermark[] ExpiryWatermarks { get; } =
+        Array.ConvertAll(Enum.GetValues<TaskKind>(), static _ => new ExpiryScanWatermark());
 
     /// <summary>Keeps native objects alive until <see cref="Exit"/>.</summary>
     /// <exception cref="ObjectDisposedException">Closing has begun.</exception>
@@ -144,6 +152,17 @@ internal sealed class Engine : IDisposable
     /// </summary>
     public RowIterator Scan(ColumnFamily family, Snapshot? snapshot = null) =>
         new(this, _db.Scan(family, new EngineReadOptions(snapshot, fillCache: false)));
+
+    /// <summary>
+    /// Iterates over the rows whose first byte is below <paramref name="end"/>, which must outlive the iterator.
+    /// RocksDB then does not step over the deleted rows behind them.
+    /// </summary>
+    public unsafe RowIterator Scan(ColumnFamily family, Snapshot snapshot, byte* end)
+    {
+        var options = new EngineReadOptions(snapshot, fillCache: false);
+        Native.rocksdb_readoptions_set_iterate_upper_bound(options.Handle, end, length: 1);
+        return new RowIterator(this, _db.Scan(family, options));
+    }
 
     /// <summary>Reads the summary of the store's state from a snapshot.</summary>
     public StoreState StateOf(Snapshot snapshot) =>

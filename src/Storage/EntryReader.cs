@@ -49,9 +49,40 @@ internal sealed class EntryReader : IDisposable
             ? new ValueTask<Entry?>(entry)
             : ReadFromEngineAsync(ColumnFamily.Entries, key);
 
-    /// <summary>Reads an entry on the caller's thread, which may wait for the disk.</summary>
-    public Entry? Read(string key) =>
-        _cache.TryGet(key, out Entry? entry) ? entry : _engine.Use(() => ReadFromDisk(ColumnFamily.Entries, key));
+    /// <summary>
+    /// Reads the present state of a key, as <see cref="IKeyReader.Read"/> does. The engine must be kept open.
+    /// </summary>
+    public KeyState Read(string key, bool needsValue)
+    {
+        if (needsValue)
+        {
+            return KeyState.Of(_cache.TryGet(key, out Entry? entry) ? entry : ReadFromDisk(ColumnFamily.Entries, key));
+        }
+
+        return ReadRow(key, options: null);
+    }
+
+    /// <summary>
+    /// Reads a key like <see cref="Read(string, bool)"/>, but from a snapshot, and so without the caches.
+    /// </summary>
+    public KeyState Read(string key, bool needsValue, Snapshot snapshot)
+    {
+        var options = new EngineReadOptions(snapshot);
+        return needsValue
+            ? KeyState.Of(_entryRows.Read(key, RowFormat.EncodeKey(key), options))
+            : ReadRow(key, options);
+    }
+
+    private KeyState ReadRow(string key, EngineReadOptions? options)
+    {
+        EntryOrHead stored = _engine.Get(
+            ColumnFamily.Entries,
+            RowFormat.EncodeKey(key),
+            row => RowFormat.Read(key, row),
+            options
+        );
+        return stored.Head is null ? KeyState.Of(stored.Entry) : new KeyState(stored.Head, Value: null);
+    }
 
     /// <summary>
     /// Reads an entry without waiting. Returns false if the read needs a read thread, or if the store is closing. If
@@ -167,63 +198,21 @@ internal sealed class EntryReader : IDisposable
     }
 
     /// <summary>Like <see cref="ReadManyAsync"/>, but all entries are from one state of the store.</summary>
-    public async ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes)
+    public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
+        new(_entryReads.RunAsync(() => _engine.Use(() => ReadSnapshot(keys, maxBytes))));
+
+    private ManyEntries ReadSnapshot(IReadOnlyList<string> keys, long maxBytes)
     {
-        // Keeps the engine open while the snapshot exists.
-        _engine.Enter();
-        try
-        {
-            using Snapshot snapshot = _engine.Snapshot();
-            var options = new EngineReadOptions(snapshot);
-            var rows = new EntryOrHead[keys.Count];
-            void ReadRow(int i)
-            {
-                string key = keys[i];
-                rows[i] = _engine.Get(
-                    ColumnFamily.Entries,
-                    RowFormat.EncodeKey(key),
-                    row => RowFormat.Read(key, row),
-                    options
-                );
-            }
-
-            int[] allIndexes = [.. Enumerable.Range(0, keys.Count)];
-            await ReadInParallelAsync(_entryReads, EntryReadThreads, allIndexes, ReadRow);
-
-            // Reads only the long values that fit into `maxBytes`.
-            int count = CountThatFit(rows, SizeBytes, maxBytes);
-            var entries = new Entry?[count];
-            var leftForThreads = new List<int>();
-            for (int i = 0; i < count; i++)
-            {
-                entries[i] = rows[i].Entry;
-
-                // A row is parsed into a head only if its value is long and has a row of its own.
-                if (rows[i].Head is { } head && !TryGetCachedVersion(head, out entries[i]))
-                {
-                    leftForThreads.Add(i);
-                }
-            }
-
-            void ReadEntry(int i) => entries[i] = _entryRows.Read(keys[i], RowFormat.EncodeKey(keys[i]), options);
-            await ReadInParallelAsync(_entryReads, EntryReadThreads, [.. leftForThreads], ReadEntry);
-            return new ManyEntries(entries);
-        }
-        finally
-        {
-            _engine.Exit();
-        }
+        using Snapshot snapshot = _engine.Snapshot();
+        var options = new EngineReadOptions(snapshot);
+        int count = CountThatFit(keys, key => SizeBytes(ReadRow(key, options).Head), maxBytes);
+        return new ManyEntries([
+            .. keys.Take(count).Select(key => _entryRows.Read(key, RowFormat.EncodeKey(key), options)),
+        ]);
     }
-
-    private static long SizeBytes(EntryOrHead row) => row.Entry?.SizeBytes ?? SizeBytes(row.Head);
 
     // The size of the head's entry, including its value.
     private static long SizeBytes(EntryHead? head) => head is null ? 0 : head.SizeBytes + (long)head.ValueBytes;
-
-    // `head` is from a snapshot, and the cache has the latest entries. The cached entry is usable only if it has the
-    // same version as `head`.
-    private bool TryGetCachedVersion(EntryHead head, out Entry? entry) =>
-        _cache.TryGet(head.Key, out entry) && entry.Version == head.Version;
 
     public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) =>
         ReadHeadsAsync(keys, _headReads, HeadReadThreads);

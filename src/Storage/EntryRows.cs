@@ -139,7 +139,7 @@ internal sealed class EntryRows(Engine engine)
 
     /// <summary>Joins the two rows of an entry with a long value.</summary>
     public static Entry ToEntry(EntryHead head, byte[] value) =>
-        new(head.Key, value, head.ContentType, head.Version, head.ExpiresAt);
+        new(head.Key, value, head.Format, head.Version, head.ExpiresAt);
 
     private StoreFailedException MissingValue(string key) =>
         engine.Fail("reading", $"the value of key '{InternalKeys.NameOf(key)}' is missing", isDamage: true);

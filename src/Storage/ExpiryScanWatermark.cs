@@ -1,11 +1,11 @@
 namespace Diststore.Storage;
 
 /// <summary>
-/// The time below which the expiry index has no rows. <see cref="StoreScanner.ReadExpired"/> begins its scans at this
-/// watermark. Otherwise each scan would step over deleted rows that RocksDB has not yet compacted.
-/// <see cref="StoreWriter"/> lowers the watermark before new rows become visible. A finished scan raises the watermark
-/// to the time of the first row found. But the watermark never passes a row that was written during the scan, because
-/// the scan's snapshot may lack that row. Thread-safe, for one scan at a time.
+/// The time below which a part of the expiry index has no rows. <see cref="StoreScanner.ReadExpired"/> begins its scans
+/// at this watermark. Otherwise each scan would step over deleted rows that RocksDB has not yet compacted.
+/// <see cref="RowBatch"/> lowers the watermark before new rows become visible. A finished scan raises the watermark to
+/// the time of the first row found. But the watermark never passes a row that was written during the scan, because the
+/// scan's snapshot may lack that row. Thread-safe, for one scan at a time.
 /// </summary>
 internal sealed class ExpiryScanWatermark
 {
@@ -14,22 +14,22 @@ internal sealed class ExpiryScanWatermark
     private long _earliestBeingWritten = long.MaxValue; // the earliest expiry ticks of the batch in progress
     private long _earliestPossiblyMissed = long.MaxValue; // the earliest expiry ticks that the scan may not see
 
-    /// <summary>
-    /// Lowers the watermark before a batch is written. <paramref name="ticks"/> is the earliest expiry time in the
-    /// batch (UTC). Writer thread only.
-    /// </summary>
+    /// <summary>The watermark in UTC ticks.</summary>
+    public long Ticks => Volatile.Read(ref _watermarkTicks);
+
+    /// <summary>Lowers the watermark for a row that is about to be written. Writer thread only.</summary>
     public void Lower(long ticks)
     {
         lock (_lock)
         {
-            _earliestBeingWritten = ticks;
+            _earliestBeingWritten = Math.Min(_earliestBeingWritten, ticks);
             _watermarkTicks = Math.Min(_watermarkTicks, ticks);
             _earliestPossiblyMissed = Math.Min(_earliestPossiblyMissed, ticks);
         }
     }
 
     /// <summary>
-    /// Notes that the batch of the last <see cref="Lower"/> is visible, or has failed. Writer thread only.
+    /// Notes that the rows of all calls of <see cref="Lower"/> are visible. Writer thread only.
     /// </summary>
     public void EndWrite()
     {

@@ -14,7 +14,7 @@ namespace Diststore.Storage;
 internal static class MetaRows
 {
     /// <summary>Increase this if the layout of any row changes. A store of another format does not open.</summary>
-    public const int Format = 7;
+    public const int Format = 8;
 
     // The keys of the rows. The strings are part of the format on disk and must not change, even where they differ from
     // the names of the properties. The row Identity has the format number, the cluster's name and the store's id.
@@ -36,7 +36,7 @@ internal static class MetaRows
 
     private static ReadOnlySpan<byte> ClusterIdentity => "cluster"u8;
 
-    private static ReadOnlySpan<byte> Groups => "groups"u8;
+    public static ReadOnlySpan<byte> Groups => "groups"u8;
 
     /// <summary>Stores a row under its key, <paramref name="name"/>.</summary>
     public delegate void Put(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row);
@@ -141,8 +141,7 @@ internal static class MetaRows
 
         if (Get(Groups) is { } groups)
         {
-            IEnumerable<long> counts = groups.Chunk(sizeof(long)).Select(static count => new RowReader(count).Long());
-            state = state with { KeyCounts = new KeyCounts([.. counts]) };
+            state = state with { KeyCounts = ReadKeyCounts(groups) };
         }
 
         if (Get(ClusterIdentity) is { } cluster)
@@ -254,6 +253,9 @@ internal static class MetaRows
 
         return new EpochHistory(ImmutableArray.Create(starts));
     }
+
+    public static KeyCounts ReadKeyCounts(ReadOnlySpan<byte> row) =>
+        new([.. row.ToArray().Chunk(sizeof(long)).Select(static count => new RowReader(count).Long())]);
 
     // An empty row means no view. The view's ClusterIdentity is not written here, because it has a row of its own.
     private static void WriteView(RowWriter row, MasterView? view)

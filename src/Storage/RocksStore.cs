@@ -53,14 +53,13 @@ public sealed partial class RocksStore : IStore
         var cache = new EntryCache(options.EntryCacheBytes);
         _instruments = new StorageInstruments(options.NodeName, options.Path, options.TimeProvider);
         var entryRows = new EntryRows(_engine);
-        var expiryWatermark = new ExpiryScanWatermark();
         _reader = new EntryReader(_engine, entryRows, cache, options.NodeName);
         _snapshots = new ScanSnapshots<Snapshot>(options.TimeProvider, static snapshot => snapshot.Dispose());
-        _scanner = new StoreScanner(_engine, entryRows, expiryWatermark, _snapshots);
+        _scanner = new StoreScanner(_engine, entryRows, _snapshots);
         _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);
         _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
         _backup = new StoreBackup(_engine, entryRows, _listingScans, options.ClusterId);
-        _writer = new StoreWriter(_engine, cache, directory, _instruments, options, expiryWatermark, opened);
+        _writer = new StoreWriter(_engine, cache, directory, _instruments, options, opened);
         _committer = new GroupCommitter(
             _writer,
             _engine,
@@ -305,10 +304,11 @@ public sealed partial class RocksStore : IStore
     public ValueTask<Entry?> ReadAsync(string key) => _reader.ReadAsync(key);
 
     /// <inheritdoc/>
-    public Entry? Read(string key) => _reader.Read(key);
-
-    /// <inheritdoc/>
-    public HeadPage ScanHeads(HeadScan scan) => _engine.Use(() => _scanner.ScanHeads(scan));
+    public IKeyReader OpenSnapshot()
+    {
+        _engine.Enter();
+        return new SnapshotReader(this);
+    }
 
     /// <inheritdoc/>
     public bool TryRead(string key, out Entry? entry) => _reader.TryRead(key, out entry);
@@ -351,10 +351,19 @@ public sealed partial class RocksStore : IStore
     }
 
     /// <inheritdoc/>
-    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit)
+    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(
+        DateTimeOffset now,
+        int limit,
+        TaskKind kind = TaskKind.None
+    )
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(limit);
-        return RunScanAsync<IReadOnlyList<EntryHead>>(_listingScans, () => _scanner.ReadExpired(now, limit));
+        if (now.UtcTicks < _engine.ExpiryWatermarks[(int)kind].Ticks)
+        {
+            return new([]);
+        }
+
+        return RunScanAsync<IReadOnlyList<EntryHead>>(_listingScans, () => _scanner.ReadExpired(now, limit, kind));
     }
 
     /// <inheritdoc/>
@@ -510,6 +519,37 @@ public sealed partial class RocksStore : IStore
 
         LogFailed(_options.Logger, failure, _options.Path);
         _options.Events.StoreFailed(failure.GetBaseException().Message);
+    }
+
+    // Tries the present entry first, because only that can come from the caches.
+    private sealed class SnapshotReader(RocksStore store) : IKeyReader
+    {
+        private readonly long _applied = store.State.Applied.Sequence; // read first, so the snapshot has all of it
+        private readonly Snapshot _snapshot = store._engine.Snapshot();
+
+        public KeyCounts KeyCounts =>
+            store._engine.Get(
+                ColumnFamily.Meta,
+                MetaRows.Groups,
+                MetaRows.ReadKeyCounts,
+                new EngineReadOptions(_snapshot)
+            ) ?? StoreState.Empty.KeyCounts;
+
+        public KeyState Read(string key, bool needsValue)
+        {
+            KeyState present = store._reader.Read(key, needsValue);
+            return store.IsUnchanged(present.Head?.Version, _applied)
+                ? present
+                : store._reader.Read(key, needsValue, _snapshot);
+        }
+
+        public HeadPage ScanHeads(HeadScan scan) => store._scanner.ScanHeads(scan, _snapshot);
+
+        public void Dispose()
+        {
+            _snapshot.Dispose();
+            store._engine.Exit();
+        }
     }
 
     [LoggerMessage(

@@ -38,11 +38,6 @@ internal sealed class RowBatch : IDisposable
     /// <summary>The total size in bytes of the keys and rows that were added so far.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>
-    /// The earliest expiry time of the added entries in UTC ticks; <see cref="long.MaxValue"/> if none expires.
-    /// </summary>
-    public long EarliestExpiry { get; private set; } = long.MaxValue;
-
     /// <summary>The keys whose entries change.</summary>
     public IReadOnlyCollection<string> Keys => _changedHeaders.Keys;
 
@@ -61,7 +56,12 @@ internal sealed class RowBatch : IDisposable
 
         // If the new value has a row of its own, that row overwrites the row of the old value. So the old row needs no
         // deletion.
-        RemoveOldRowsAndCounts(entry.Key, existing, keepValueRow: hasSeparateValue);
+        bool wasLive = RemoveOldRowsAndCounts(entry.Key, existing, keepValueRow: hasSeparateValue);
+        if (!wasLive && !entry.IsTombstone)
+        {
+            _engine.TombstoneRanges.OnCreating(entry.Key, _engine.Sequence);
+        }
+
         long orderedAtTicks = orderedAt.UtcTicks;
         _keyBuffer.Clear().Tail(entry.Key);
         long hash = entry.IsTombstone ? 0 : EntryHash.Of(_keyBuffer.Written, entry);
@@ -96,7 +96,7 @@ internal sealed class RowBatch : IDisposable
         if (expiry is { } expiresAtTicks)
         {
             Put(ColumnFamily.Expiries, RowFormat.ExpiryKey(_keyBuffer, expiresAtTicks, entry.Key), []);
-            EarliestExpiry = Math.Min(EarliestExpiry, expiresAtTicks);
+            _engine.ExpiryWatermarks[(int)InternalKeys.TaskKindOf(entry.Key)].Lower(expiresAtTicks);
         }
 
         _changedHeaders[entry.Key] = new RowHeader(
@@ -153,6 +153,7 @@ internal sealed class RowBatch : IDisposable
     {
         PutChangeIndexRows();
         _engine.Write(_writeBatch);
+        Array.ForEach(_engine.ExpiryWatermarks, static watermark => watermark.EndWrite());
     }
 
     public void Dispose() => _writeBatch.Dispose();
@@ -191,12 +192,12 @@ internal sealed class RowBatch : IDisposable
     }
 
     // Deletes the index rows and the separate value of the key's present entry, and subtracts that entry from the
-    // counts. The caller overwrites or deletes the entry row itself.
-    private void RemoveOldRowsAndCounts(string key, ExistingRow existing, bool keepValueRow)
+    // counts. The caller overwrites or deletes the entry row itself. Returns whether the key had a value.
+    private bool RemoveOldRowsAndCounts(string key, ExistingRow existing, bool keepValueRow)
     {
         if (FindExisting(key, existing) is not { } old)
         {
-            return;
+            return false;
         }
 
         Delete(ColumnFamily.Changes, RowFormat.ChangeKey(_keyBuffer, old.Version.Sequence, key));
@@ -218,6 +219,8 @@ internal sealed class RowBatch : IDisposable
         {
             Delete(ColumnFamily.Expiries, RowFormat.ExpiryKey(_keyBuffer, expiry, key));
         }
+
+        return old.TombstoneTicks is null;
     }
 
     private RowHeader? FindExisting(string key, ExistingRow existing)

@@ -35,13 +35,14 @@ internal readonly record struct EntryOrHead(Entry? Entry, EntryHead? Head);
 /// needs a new <see cref="MetaRows.Format"/>.
 /// <list type="bullet">
 /// <item>entries, local: key → an <em>entry row</em>: version, flags (1: tombstone, 2: expires, 4: separate value),
-/// mark, expiry time in ticks (only with flag 2), media type, value (with flag 4 only its length). The <em>mark</em> is
+/// mark, expiry time in ticks (only with flag 2), format, value (with flag 4 only its length). The <em>mark</em> is
 /// a number with two uses. In a tombstone it is the time in UTC ticks from which its retention counts. In any other
 /// entry it is the <see cref="EntryHash"/>.</item>
 /// <item>values, for entries with flag 4: key → version, value</item>
 /// <item>changes: sequence, key → empty; for an internal key, the size of the entry's key and value in bytes</item>
 /// <item>tombstones: the tombstone's mark, sequence, key → empty</item>
-/// <item>expiries, for entries that expire and are not tombstones: expiry time in ticks, key → empty</item>
+/// <item>expiries, for entries that expire and are not tombstones: kind of task or 0, expiry time in ticks,
+/// key → empty</item>
 /// <item>pending: last sequence of a batch → the log position before the batch, the time at which the primary ordered
 /// the batch, and the number of entries. Then each entry follows as key, length of the entry row, and entry row. These
 /// entry rows have the mark 0, because marks are computed when the batch is applied.</item>
@@ -75,7 +76,8 @@ internal static class RowFormat
     public static RowWriter TombstoneKey(RowWriter to, long ticks, long sequence, string key) =>
         to.Clear().Long(ticks).Long(sequence).Tail(key);
 
-    public static RowWriter ExpiryKey(RowWriter to, long ticks, string key) => to.Clear().Long(ticks).Tail(key);
+    public static RowWriter ExpiryKey(RowWriter to, long ticks, string key) =>
+        to.Clear().Byte((byte)InternalKeys.TaskKindOf(key)).Long(ticks).Tail(key);
 
     public static RowWriter PendingKey(RowWriter to, LogPosition last) => to.Clear().Long(last.Sequence);
 
@@ -102,7 +104,8 @@ internal static class RowFormat
             to.Long(at.UtcTicks);
         }
 
-        to.Text(entry.ContentType);
+        byte[] format = entry.Format.Encode();
+        to.Int(format.Length).Bytes(format);
         return separateValue ? to.Int(entry.Value!.Length) : to.Bytes(entry.Value);
     }
 
@@ -133,7 +136,7 @@ internal static class RowFormat
         }
 
         byte[]? value = fields.IsTombstone ? null : fields.Value.ToArray();
-        var entry = new Entry(key, value, fields.ContentType, fields.Version, fields.ExpiresAt);
+        var entry = new Entry(key, value, fields.Format, fields.Version, fields.ExpiresAt);
         return new EntryOrHead(entry, Head: null);
     }
 
@@ -173,9 +176,9 @@ internal static class RowFormat
         byte flags = reader.Byte();
         reader.Long(); // skips the mark
         long? expiry = (flags & ExpiresFlag) != 0 ? reader.Long() : null;
-        ReadOnlySpan<byte> mediaType = reader.TextBytes();
+        ReadOnlySpan<byte> format = reader.TextBytes();
         ReadOnlySpan<byte> value = (flags & SeparateValueFlag) != 0 ? separateValue : reader.Rest;
-        return EntryHash.Of(key, version, expiry, mediaType, value);
+        return EntryHash.Of(key, version, expiry, format, value);
     }
 
     /// <summary>
@@ -193,7 +196,7 @@ internal static class RowFormat
             return new RowHeader(version, TombstoneTicks: mark, ExpiryTicks: null, LiveBytes: 0);
         }
 
-        reader.TextBytes(); // skips the media type
+        reader.TextBytes(); // skips the format
         bool separateValue = (flags & SeparateValueFlag) != 0;
         int valueLength = separateValue ? reader.Int() : reader.Rest.Length;
         return new RowHeader(version, TombstoneTicks: null, expiry, keyLength + valueLength, separateValue, Hash: mark);
@@ -231,10 +234,9 @@ internal static class RowFormat
 
     private static int EntryRowLength(Entry entry)
     {
-        int contentTypeBytes = entry.ContentType is null ? 0 : Encoding.UTF8.GetByteCount(entry.ContentType);
-        int contentTypeFieldBytes = sizeof(int) + contentTypeBytes; // the length precedes the text
+        int formatBytes = sizeof(int) + entry.Format.Encode().Length;
         int expiryBytes = entry.ExpiresAt is null ? 0 : sizeof(long);
-        return VersionBytes + FlagsBytes + MarkBytes + expiryBytes + contentTypeFieldBytes + (entry.Value?.Length ?? 0);
+        return VersionBytes + FlagsBytes + MarkBytes + expiryBytes + formatBytes + (entry.Value?.Length ?? 0);
     }
 
     /// <summary>The fields of an entry row, without a copy of the value.</summary>
@@ -249,7 +251,7 @@ internal static class RowFormat
             _flags = reader.Byte();
             reader.Long(); // skips the mark
             ExpiresAt = (_flags & ExpiresFlag) != 0 ? new DateTimeOffset(reader.Long(), TimeSpan.Zero) : null;
-            ContentType = Core.Model.Entries.Entry.SharedContentType(reader.Text());
+            Format = ValueFormat.Decode(reader.TextBytes());
             if (IsValueSeparate)
             {
                 ValueBytes = reader.Int();
@@ -266,7 +268,7 @@ internal static class RowFormat
 
         public DateTimeOffset? ExpiresAt { get; }
 
-        public string? ContentType { get; }
+        public ValueFormat Format { get; }
 
         public int ValueBytes { get; }
 
@@ -277,6 +279,6 @@ internal static class RowFormat
 
         public bool IsValueSeparate => (_flags & SeparateValueFlag) != 0;
 
-        public EntryHead Head(string key) => new(key, Version, IsTombstone, ValueBytes, ContentType, ExpiresAt);
+        public EntryHead Head(string key) => new(key, Version, IsTombstone, ValueBytes, Format, ExpiresAt);
     }
 }

@@ -11,12 +11,7 @@ namespace Diststore.Storage;
 /// Reads ranges of rows from RocksDB (the engine), one page or step a call. <see cref="IStore"/> describes the results.
 /// The caller must keep the engine open with <see cref="Engine.Enter"/>. Thread-safe.
 /// </summary>
-internal sealed class StoreScanner(
-    Engine engine,
-    EntryRows entryRows,
-    ExpiryScanWatermark expiryWatermark,
-    ScanSnapshots<Snapshot> snapshots
-)
+internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnapshots<Snapshot> snapshots)
 {
     // The most bytes that ScanLocalOnly and ScanHeads read for one page. A limit on the number of rows is not enough,
     // because the row of a local-only entry includes the value, however long.
@@ -26,6 +21,9 @@ internal sealed class StoreScanner(
     // removes all rows that the step has found.
     private const int MaxFoundRowsPerStep = 512;
     private const int MaxScannedRowsPerStep = 8192;
+
+    // A seek costs about as much as reading this many tombstones.
+    private const int MinTombstonesInRange = 16;
 
     private readonly Lock _expiryScanLock = new(); // one reader of the expiry index at a time
 
@@ -99,7 +97,7 @@ internal sealed class StoreScanner(
         return ScanHeads(scan, snapshot);
     }
 
-    private HeadPage ScanHeads(HeadScan scan, Snapshot snapshot)
+    public HeadPage ScanHeads(HeadScan scan, Snapshot snapshot)
     {
         ImmutableArray<EntryHead>.Builder heads = ImmutableArray.CreateBuilder<EntryHead>();
         byte[] prefix = RowFormat.EncodeKey(scan.Prefix);
@@ -108,34 +106,71 @@ internal sealed class StoreScanner(
         long pageBytes = 0;
         long readBytes = 0;
         int scannedRows = 0;
+        List<string> tombstones = []; // the keys that were read since the last live one
         StoreState state = engine.StateOf(snapshot);
         using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot);
-        for (SeekPast(rows, scan.After, firstKey); rows.IsValid; rows.Next())
+        SeekPast(rows, scan.After, firstKey);
+        while (rows.IsValid && rows.Key.StartsWith(prefix))
         {
-            if (!rows.Key.StartsWith(prefix))
-            {
-                break;
-            }
-
             bool isPageFull = heads.Count >= scan.MaxKeys || (heads.Count > 0 && pageBytes >= scan.MaxBytes);
             if (isPageFull || scannedRows >= HeadScan.MaxRows || readBytes >= MaxScanBytes)
             {
-                return new HeadPage(heads.DrainToImmutable(), lastKey, state.Applied, scannedRows);
+                return EndPage(next: lastKey);
             }
 
             scannedRows++;
             lastKey = RowFormat.DecodeText(rows.Key);
             readBytes += rows.Key.Length + rows.Row.Length;
+            if (RowFormat.IsTombstone(rows.Row))
+            {
+                tombstones.Add(lastKey);
+                SkipTombstones(rows, lastKey, snapshot);
+                continue;
+            }
+
+            EndRange(tombstones, snapshot);
             EntryHead head = RowFormat.ReadEntryWithoutValue(lastKey, rows.Row);
-            bool hasExpired = scan.NotExpiredAt is { } now && head.HasExpired(now);
-            if (!head.IsTombstone && !hasExpired)
+            if (scan.NotExpiredAt is not { } now || !head.HasExpired(now))
             {
                 heads.Add(head);
                 pageBytes += head.SizeBytes;
             }
+
+            rows.Next();
         }
 
-        return new HeadPage(heads.DrainToImmutable(), Next: null, state.Applied, scannedRows);
+        return EndPage(next: null);
+
+        HeadPage EndPage(string? next)
+        {
+            EndRange(tombstones, snapshot);
+            return new HeadPage(heads.DrainToImmutable(), next, state.Applied, scannedRows);
+        }
+    }
+
+    // Moves behind the current tombstone, or to the end of its known range.
+    private void SkipTombstones(RowIterator rows, string key, Snapshot snapshot)
+    {
+        if (engine.TombstoneRanges.FindEnd(key, snapshot.Sequence) is { } end)
+        {
+            rows.Seek(RowFormat.EncodeKey(end));
+        }
+        else
+        {
+            rows.Next();
+        }
+    }
+
+    // The last tombstone may be within a known range. The new range replaces that one, and so must reach as far.
+    private void EndRange(List<string> tombstones, Snapshot snapshot)
+    {
+        if (tombstones.Count >= MinTombstonesInRange)
+        {
+            string end = engine.TombstoneRanges.FindEnd(tombstones[^1], snapshot.Sequence) ?? tombstones[^1];
+            engine.TombstoneRanges.Add(tombstones[0], end, snapshot.Sequence);
+        }
+
+        tombstones.Clear();
     }
 
     public ChangePage ReadChanges(long since, int maxBytes)
@@ -235,19 +270,22 @@ internal sealed class StoreScanner(
         );
     }
 
-    public List<EntryHead> ReadExpired(DateTimeOffset now, int limit)
+    public unsafe List<EntryHead> ReadExpired(DateTimeOffset now, int limit, TaskKind kind)
     {
         lock (_expiryScanLock)
         {
             var heads = new List<EntryHead>();
             long firstRowTicks = long.MaxValue;
+            ExpiryScanWatermark expiryWatermark = engine.ExpiryWatermarks[(int)kind];
             long startTicks = expiryWatermark.BeginScan();
             using Snapshot snapshot = engine.Snapshot();
             EngineReadOptions options = ScanOptions(snapshot);
-            using RowIterator rows = engine.Scan(ColumnFamily.Expiries, snapshot);
-            for (SeekNumber(rows, Math.Max(startTicks, 0)); heads.Count < limit && rows.IsValid; rows.Next())
+            byte nextKind = (byte)(kind + 1);
+            using RowIterator rows = engine.Scan(ColumnFamily.Expiries, snapshot, end: &nextKind);
+            RowWriter start = new RowWriter().Byte((byte)kind).Long(Math.Max(startTicks, 0));
+            for (rows.Seek(start.Written); heads.Count < limit && rows.IsValid; rows.Next())
             {
-                var indexKey = new RowReader(rows.Key);
+                var indexKey = new RowReader(rows.Key[1..]);
                 long expiryTicks = indexKey.Long();
                 firstRowTicks = Math.Min(firstRowTicks, expiryTicks);
                 if (expiryTicks > now.UtcTicks)
@@ -380,7 +418,7 @@ internal sealed class StoreScanner(
     private static void SeekFirstChangeAfter(RowIterator rows, long since) =>
         SeekNumber(rows, since < 0 ? 0 : since + 1);
 
-    // Seeks in an index whose keys begin with a number: a sequence, or a time in ticks.
+    // Seeks in an index whose keys begin with a sequence.
     private static void SeekNumber(RowIterator rows, long number) => rows.Seek(new RowWriter().Long(number).Written);
 
     private EpochHistory EpochsOf(EngineReadOptions options) =>

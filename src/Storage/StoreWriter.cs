@@ -23,7 +23,6 @@ internal sealed class StoreWriter(
     DataDirectory directory,
     StorageInstruments instruments,
     RocksStoreOptions options,
-    ExpiryScanWatermark expiryWatermark,
     OpenedStore opened
 )
 {
@@ -204,7 +203,6 @@ internal sealed class StoreWriter(
         }
 
         WriteMeta(rows, old, next);
-        expiryWatermark.Lower(rows.EarliestExpiry);
         cache.StartChange(rows.Keys);
         try
         {
@@ -213,7 +211,6 @@ internal sealed class StoreWriter(
         finally
         {
             cache.EndChange(rows.Keys);
-            expiryWatermark.EndWrite();
         }
 
         _state = next;

@@ -6,9 +6,9 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
+using Diststore.Redis;
 using Diststore.Server.Http;
 using Diststore.Server.Redis;
-using Diststore.Server.Redis.Commands;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
@@ -65,8 +65,9 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         {
             Name = Name,
             DataMaxBytes = quotaBytes,
-            Commands = new CommandEvaluator(),
+            Commands = new CommandEngine(),
             CommandThread = new CommandThread(TimeProvider.System, onStuck: Environment.FailFast),
+            NewQueryThread = static () => new CommandThread(TimeProvider.System),
         };
         return StartAsync(settings, configure, time ?? TimeProvider.System, CancellationToken.None);
     }

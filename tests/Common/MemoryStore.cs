@@ -40,6 +40,7 @@ public sealed class MemoryStore : IStore
     private readonly SortedSet<Tombstone> _tombstonesByAge = new();
     private readonly Dictionary<string, Tombstone> _tombstones = new(StringComparer.Ordinal);
     private readonly SortedSet<Expiry> _expiries = new();
+    private readonly List<SnapshotReader> _readers = [];
     private readonly EntryCounts _counts = new();
     private readonly StoreState _uncounted = StoreState.Empty; // the part of a restored digest that no entry explains
     private string? _scrubbedThrough; // the last key that the current scrub has read
@@ -230,6 +231,7 @@ public sealed class MemoryStore : IStore
             _keys.Add(entry.Key);
         }
 
+        _readers.ForEach(reader => reader.OnChanging(entry.Key));
         _entries[entry.Key] = entry;
         _changes.Add(new Change(entry.Version.Sequence, entry.Key));
         if (entry.IsTombstone)
@@ -250,6 +252,7 @@ public sealed class MemoryStore : IStore
 
     private void Remove(string key)
     {
+        _readers.ForEach(reader => reader.OnChanging(key));
         if (_entries.TryRemove(key, out Entry? old))
         {
             Uncount(old);
@@ -417,10 +420,17 @@ public sealed class MemoryStore : IStore
     }
 
     /// <inheritdoc/>
-    public ValueTask<Entry?> ReadAsync(string key) => new(Read(key));
+    public ValueTask<Entry?> ReadAsync(string key) => new(_entries.GetValueOrDefault(key));
 
     /// <inheritdoc/>
-    public Entry? Read(string key) => _entries.GetValueOrDefault(key);
+    public IKeyReader OpenSnapshot()
+    {
+        lock (_gate)
+        {
+            _readers.Add(new SnapshotReader(this));
+            return _readers[^1];
+        }
+    }
 
     /// <inheritdoc/>
     public bool TryRead(string key, out Entry? entry)
@@ -563,8 +573,7 @@ public sealed class MemoryStore : IStore
     /// <inheritdoc/>
     public ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan) => new(ScanHeads(scan));
 
-    /// <inheritdoc/>
-    public HeadPage ScanHeads(HeadScan scan)
+    private HeadPage ScanHeads(HeadScan scan)
     {
         ArgumentNullException.ThrowIfNull(scan);
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(scan.MaxKeys);
@@ -579,13 +588,18 @@ public sealed class MemoryStore : IStore
     }
 
     /// <inheritdoc/>
-    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit)
+    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(
+        DateTimeOffset now,
+        int limit,
+        TaskKind kind = TaskKind.None
+    )
     {
         lock (_gate)
         {
             return new ValueTask<IReadOnlyList<EntryHead>>([
                 .. _expiries
                     .TakeWhile(expiry => expiry.At <= now)
+                    .Where(expiry => InternalKeys.TaskKindOf(expiry.Key) == kind)
                     .Take(limit)
                     .Select(expiry => EntryHead.Of(_entries[expiry.Key])),
             ]);
@@ -671,8 +685,9 @@ public sealed class MemoryStore : IStore
             ? _changes.GetViewBetween(new Change(since + 1, ""), new Change(_state.Applied.Sequence + 1, ""))
             : [];
 
-    private HeadPage ReadHeads(HeadScan scan, IEnumerable<string> keys)
+    private HeadPage ReadHeads(HeadScan scan, IEnumerable<string> keys, Func<string, Entry?>? read = null)
     {
+        read ??= _entries.GetValueOrDefault;
         ImmutableArray<EntryHead>.Builder heads = ImmutableArray.CreateBuilder<EntryHead>();
         string? scanned = null;
         long bytes = 0;
@@ -686,10 +701,7 @@ public sealed class MemoryStore : IStore
 
             rows++;
             scanned = key;
-            if (
-                _entries.GetValueOrDefault(key) is { IsTombstone: false } entry
-                && !(scan.NotExpiredAt is { } now && entry.HasExpired(now))
-            )
+            if (read(key) is { IsTombstone: false } entry && !(scan.NotExpiredAt is { } now && entry.HasExpired(now)))
             {
                 heads.Add(EntryHead.Of(entry));
                 bytes += heads[^1].SizeBytes;
@@ -751,5 +763,47 @@ public sealed class MemoryStore : IStore
             int byAge = OrderedAt.CompareTo(other.OrderedAt);
             return byAge != 0 ? byAge : new Change(Sequence, Key).CompareTo(new Change(other.Sequence, other.Key));
         }
+    }
+
+    // Keeps the former entry of each key that changes while it is open. Guarded by `_gate`.
+    private sealed class SnapshotReader(MemoryStore store) : IKeyReader
+    {
+        private readonly Dictionary<string, Entry?> _former = [];
+
+        public KeyCounts KeyCounts { get; } = store.State.KeyCounts;
+
+        public void OnChanging(string key) => _former.TryAdd(key, store._entries.GetValueOrDefault(key));
+
+        public KeyState Read(string key, bool needsValue)
+        {
+            lock (store._gate)
+            {
+                KeyState state = KeyState.Of(Find(key));
+                return needsValue ? state : state with { Value = null };
+            }
+        }
+
+        // A deleted key keeps its row for longer than a reader is open.
+        public HeadPage ScanHeads(HeadScan scan)
+        {
+            lock (store._gate)
+            {
+                IEnumerable<string> keys = store
+                    .KeysToScan(scan.First, scan.After)
+                    .TakeWhile(key => key.StartsWith(scan.Prefix, StringComparison.Ordinal));
+                return store.ReadHeads(scan, keys, Find);
+            }
+        }
+
+        public void Dispose()
+        {
+            lock (store._gate)
+            {
+                store._readers.Remove(this);
+            }
+        }
+
+        private Entry? Find(string key) =>
+            _former.TryGetValue(key, out Entry? entry) ? entry : store._entries.GetValueOrDefault(key);
     }
 }

@@ -5,6 +5,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Tests.Common;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;
@@ -12,24 +13,15 @@ namespace Diststore.Core.Tests;
 /// <summary>
 /// A primary with a queue of commands that each fill a batch, change nothing, and take 100 ms of its clock.
 /// </summary>
-public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
+public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
 {
     private const int Commands = 300;
 
     private static readonly byte[] FullReply = new byte[Command.MaxBytes];
     private static readonly TimeSpan CommandTime = TimeSpan.FromMilliseconds(100);
-    private static readonly Transaction Costly = Transaction.OfRun(
-        [
-            new Command(
-                [
-                    [1],
-                ],
-                ["key"]
-            ),
-        ],
-        null,
-        1
-    );
+    private static readonly CommandRequest Costly = new([
+        [new LightCommand()],
+    ]);
 
     private readonly TestTime _time = new() { HasSystemTimers = true };
     private Node _node = null!;
@@ -57,12 +49,16 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
 
     public Task DisposeAsync() => _node.StopAsync();
 
-    byte[] ICommandEvaluator.Evaluate(Command command, KeySpace keys)
+    bool ICommandEngine.IsValid(Command command) => true;
+
+    byte[]? ICommandEngine.Resume(DeferredTask task, KeySpace keys, ILogger logger) => null;
+
+    CommandResult ICommandEngine.Execute(Command command, KeySpace keys)
     {
         _time.Advance(CommandTime);
         _evaluated++;
         _onEvaluated?.Invoke(_evaluated);
-        return FullReply;
+        return new CommandResult(CommandStatus.Ok, FullReply);
     }
 
     [Fact]
@@ -126,5 +122,12 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
         };
         await _node.WriteOnPrimaryAsync(request, CancellationToken.None);
         return await Task.WhenAll(replies);
+    }
+
+    private sealed record LightCommand : Command
+    {
+        public override string[] AllKeys => ["key"];
+
+        public override CommandWork Work => CommandWork.Light;
     }
 }

@@ -64,7 +64,7 @@ public sealed class BatchBuilderTests
         Assert.Equal(sum, $"{Assert.Single(evaluation.Results!).Number}");
         Entry entry = Assert.Single(batch!.Entries);
         Assert.Equal(sum, Encoding.ASCII.GetString(entry.Value!));
-        Assert.Equal(held is null ? "text/plain" : "text/x", entry.ContentType);
+        Assert.Equal(held is null ? "text/plain" : "text/x", entry.Format.ContentType);
         Assert.Equal(held is null ? Now.AddMinutes(1) : Now.AddHours(1), entry.ExpiresAt);
     }
 
@@ -78,7 +78,7 @@ public sealed class BatchBuilderTests
         Assert.Equal(WriteOutcome.Replaced, evaluation.Status);
         Assert.Equal(
             ("value", "text/x", new LogPosition(Epoch, 11)),
-            (Encoding.ASCII.GetString(entry.Value!), entry.ContentType, entry.Version)
+            (Encoding.ASCII.GetString(entry.Value!), entry.Format.ContentType, entry.Version)
         );
         Assert.Equal(Now.AddMinutes(5), entry.ExpiresAt);
 
@@ -164,9 +164,18 @@ public sealed class BatchBuilderTests
             )
         );
         Assert.Equal([1, 2], failed.Failed!);
+    }
 
+    [Fact]
+    public void At_the_quota_only_transactions_that_grow_the_data_are_refused()
+    {
+        Hold("text", "9");
         _limits = new StoreUsage(IsQuotaReached: true, default, default);
-        Refused(WriteOutcome.OverQuota, new Transaction([new Write("text", null), new Write("a", [1])], []));
+        Refused(WriteOutcome.OverQuota, new Transaction([new Write("text", null), new Write("a", new byte[5])], []));
+        Refused(WriteOutcome.OverQuota, Transaction.Of(Add("text", 1)));
+        Assert.All([Add("text", -1), Touch("text", null), new Write("text", [1])], write =>
+            Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(write)).Evaluation.Status)
+        );
         Assert.Equal(WriteOutcome.Done, Evaluate(new Transaction([new Write("text", null)], [])).Evaluation.Status);
     }
 
@@ -223,7 +232,7 @@ public sealed class BatchBuilderTests
     [Fact]
     public void A_request_sees_the_writes_of_earlier_ones_in_the_batch()
     {
-        var builder = new BatchBuilder(_newest, Before, Epoch, Now, default);
+        BatchBuilder builder = NewBuilder();
         string[] outcomes =
         [
             .. new[]
@@ -302,7 +311,7 @@ public sealed class BatchBuilderTests
     public void A_request_of_another_history_or_without_a_position_is_outdated_unless_it_has_a_record()
     {
         Transaction request = Transaction.Of(Add("n", 5), Token(1));
-        Transaction foreign = request.WithPosition(new(Guid.NewGuid(), Before.Sequence));
+        PrimaryRequest foreign = request.WithPosition(new(Guid.NewGuid(), Before.Sequence));
         Refused(WriteOutcome.Outdated, foreign);
         Refused(WriteOutcome.Outdated, request.WithPosition(null));
 
@@ -315,7 +324,7 @@ public sealed class BatchBuilderTests
     {
         KeyCondition[] conditions = [new("n", Condition.Absent), new("k", Condition.Exists)];
         var first = new Transaction([Add("n", 5)], conditions, IdempotencyToken: Token(1));
-        Assert.Equal(WriteOutcome.ConditionFailed, Evaluate(first with { IsRepeat = true }).Evaluation.Status);
+        Assert.Equal(WriteOutcome.ConditionFailed, Evaluate(first.As(Attempt.Repeat)).Evaluation.Status);
         Hold("k", "1");
 
         WriteEvaluation late = Refused(WriteOutcome.ConditionFailed, first);
@@ -330,7 +339,7 @@ public sealed class BatchBuilderTests
         _limits = new StoreUsage(IsQuotaReached: false, new(IsFull: true, ExpiredThrough: 0), default);
         Transaction first = Transaction.Of(new Write("k", [1], Condition: Condition.Exists), Token(1));
 
-        Refused(WriteOutcome.Busy, first with { IsRepeat = true });
+        Refused(WriteOutcome.Busy, first.As(Attempt.Repeat));
     }
 
     [Fact]
@@ -465,7 +474,7 @@ public sealed class BatchBuilderTests
 
         // An earlier request of the batch may write a shorter value.
         Assert.Equal(
-            ["long", Token(1).Key, "long", Token(1).Key],
+            [Token(1).Key, "long", Token(1).Key, "long"],
             BatchPlanner.KeysWithNeededValues([pending, pending], _newest)
         );
     }
@@ -532,7 +541,17 @@ public sealed class BatchBuilderTests
             new Entry(key, Encoding.ASCII.GetBytes(value), "text/x", new LogPosition(1, 1), expiresAt)
         );
 
-    private (WriteEvaluation Evaluation, Batch? Batch) Evaluate(Transaction transaction)
+    private BatchBuilder NewBuilder()
+    {
+        var keys = new KeySpace(_newest, Now, TimeProvider.System, new Random(0))
+        {
+            FirstPosition = new LogPosition(Epoch, Before.Sequence + 1),
+            IsQuotaReached = _limits.IsQuotaReached,
+        };
+        return new BatchBuilder(keys, Before, _limits);
+    }
+
+    private (WriteEvaluation Evaluation, Batch? Batch) Evaluate(PrimaryRequest transaction)
     {
         var pending = new WaitingWrite(transaction, Instruments);
         foreach (string key in pending.Keys)
@@ -540,11 +559,11 @@ public sealed class BatchBuilderTests
             _newest.TryAdd(key, default);
         }
 
-        var builder = new BatchBuilder(_newest, Before, Epoch, Now, _limits);
+        BatchBuilder builder = NewBuilder();
         return (builder.Evaluate(pending), builder.ToBatch());
     }
 
-    private WriteEvaluation Refused(WriteOutcome status, Transaction transaction, string detail = "")
+    private WriteEvaluation Refused(WriteOutcome status, PrimaryRequest transaction, string detail = "")
     {
         (WriteEvaluation evaluation, Batch? batch) = Evaluate(transaction);
         Assert.Equal(status, evaluation.Status);

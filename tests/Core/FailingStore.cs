@@ -135,17 +135,10 @@ internal sealed class FailingStore : IStore
         return ReadAsync(() => _inner.ReadAsync(key));
     }
 
-    public Entry? Read(string key)
-    {
-        Interlocked.Increment(ref _entryReads);
-        Fail(FailsReads);
-        return _inner.Read(key);
-    }
-
-    public HeadPage ScanHeads(HeadScan scan)
+    public IKeyReader OpenSnapshot()
     {
         Fail(FailsReads);
-        return _inner.ScanHeads(scan);
+        return _inner.OpenSnapshot();
     }
 
     public bool TryRead(string key, out Entry? entry)
@@ -203,10 +196,18 @@ internal sealed class FailingStore : IStore
     }
 
     // The expiry sweep may read at any time.
-    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit)
+    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(
+        DateTimeOffset now,
+        int limit,
+        TaskKind kind = TaskKind.None
+    )
     {
-        Interlocked.Increment(ref _expiredReads);
-        return SweepsNothing ? new([]) : _inner.ReadExpiredAsync(now, limit);
+        if (kind == TaskKind.None)
+        {
+            Interlocked.Increment(ref _expiredReads);
+        }
+
+        return SweepsNothing ? new([]) : _inner.ReadExpiredAsync(now, limit, kind);
     }
 
     public ValueTask<Entry?> ReadLocalOnlyAsync(string key) => ReadAsync(() => _inner.ReadLocalOnlyAsync(key));

@@ -65,7 +65,7 @@ public sealed class InternalRowsTests : IAsyncLifetime
         ListResult afterPrefix = await Running.ListAsync(new ListQuery(Prefix: "", After: prefix, Limit: 9));
         Assert.Equal("a", Assert.Single(afterPrefix.Keys).Key);
         Assert.Equal(0, (await Running.DeleteAsync(new PrefixDelete(prefix, Limit: 9))).Deleted);
-        Assert.False(_store.Read(page)!.IsTombstone);
+        Assert.False((await _store.ReadAsync(page))!.IsTombstone);
     }
 
     [Fact]

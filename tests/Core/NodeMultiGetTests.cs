@@ -430,7 +430,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         _there[key] = Made(key, bytes) with
         {
             ExpiresAt = isTold ? TimeProvider.System.GetUtcNow() + timeToLive : null,
-            ContentType = timeToLive?.ToString(),
+            Format = timeToLive?.ToString(),
         };
 
     private FetchReply Fetched(FetchRequest request) =>
@@ -438,7 +438,9 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
             ? new FetchReply(
                 FetchStatus.Found,
                 entry,
-                RemainingTimeToLive: entry.ContentType is { } timeToLive ? TimeSpan.Parse(timeToLive, null) : null,
+                RemainingTimeToLive: entry.Format.ContentType is { } timeToLive
+                    ? TimeSpan.Parse(timeToLive, null)
+                    : null,
                 CompleteThrough: Point(1),
                 History: History
             )

@@ -125,11 +125,13 @@ public sealed class WriteQueueTests
 
     private void AddSlow(string key, int milliseconds)
     {
-        Transaction write = Transaction.Of(new Write(key, [])) with
-        {
-            ClientTime = TimeSpan.FromMilliseconds(milliseconds),
-        };
-        Assert.True(_queue.TryAdd(new WaitingWrite(write, Instruments)));
+        var request = new CommandRequest(
+            [
+                [new KeyCommand(key)],
+            ],
+            ExpectedCost: TimeSpan.FromMilliseconds(milliseconds)
+        );
+        Assert.True(_queue.TryAdd(new WaitingWrite(request, Instruments)));
     }
 
     private bool Add(string key, int bytes) =>
@@ -137,5 +139,10 @@ public sealed class WriteQueueTests
 
     private string Keys() => string.Join(',', _queue.TakeBatch().Select(KeyOf));
 
-    private static string KeyOf(WaitingWrite write) => write.Transaction.Operations[0].Key;
+    private static string KeyOf(WaitingWrite write) => write.Keys[0];
+
+    private sealed record KeyCommand(string Key) : Command
+    {
+        public override string[] AllKeys => [Key];
+    }
 }

@@ -44,13 +44,13 @@ public sealed class AvailabilityTests : IDisposable
         using SiloProcess node = await StartAsync("Data:MaxBytes=1048576");
         string value = new('x', 100_000);
         await node.Http.PutUntilDoneAsync("first", new string('x', 950_000), () => node.Tail);
-        await WaitForStatusAsync(node.Http, new WriteStatus("redis-quota-reached", true, 1), () => node.Tail);
-        await WaitForEventAsync(node.Http, "90 % of Data:MaxBytes");
+        await WaitForStatusAsync(node.Http, new WriteStatus(null, true, 1), () => node.Tail);
 
         Answer large = await HttpApi.SteadyAsync(() => node.Http.PutAsync("large", value));
-        Assert.True(large.Status is 201 or 507, $"{large}"); // 507 if it was repeated and the first one had been done
+        Assert.True(large.Status is 200 or 201 or 204, $"{large}"); // a repetition replaces the value
         await WaitForStatusAsync(node.Http, new WriteStatus("quota-reached", true, 1), () => node.Tail);
         Assert.Equal(507, (await node.Http.PutAsync("more", "1")).Status);
+        await node.Http.PutUntilDoneAsync("large", value, () => node.Tail); // does not grow the data
         await WaitForEventAsync(node.Http, "as much as Data:MaxBytes allows");
 
         await node.Http.PutUntilDoneAsync("first", null);

@@ -64,14 +64,10 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
     public async Task A_hash_is_shown_as_JSON_and_cannot_be_edited()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
-        await machine.Api.PutUntilDoneAsync("hash", "first", machine.Cluster.Tails);
-        IPage page = await machine.OpenAsync("");
-        await page.EvaluateAsync(
-            "fetch('/v1/kv/hash', { method: 'PUT', body: '\\0\\0\\0\\x01\\x08hashname\\x03Ann', "
-                + "headers: { 'Content-Type': 'application/vnd.diststore.hash' } })"
-        );
+        using Wire wire = await Wire.ConnectAsync(machine.RedisPort, machine.Cluster.Running.Last().Address);
+        await wire.AskAsync("HSET hash name Ann");
 
-        await page.EvaluateAsync("location.hash = '#/keys?key=hash'");
+        IPage page = await machine.OpenAsync("keys?key=hash");
 
         await page.GetByText("\"name\": \"Ann\"").WaitForAsync();
         Assert.Equal(0, await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).CountAsync());

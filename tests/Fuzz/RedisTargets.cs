@@ -1,6 +1,9 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Protocol;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+using Diststore.Server.Redis;
+using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 
 namespace Diststore.Fuzz;
@@ -10,7 +13,7 @@ internal static class RedisTargets
 {
     private const int MaxValueBytes = 256;
 
-    private static readonly CommandEvaluator Evaluator = new(pageBytes: 64);
+    private static readonly CommandEngine Engine = new(pageBytes: 64);
 
     /// <summary>
     /// The bytes of a connection. They give the same commands however they are split, and no command throws.
@@ -22,8 +25,7 @@ internal static class RedisTargets
         Assert.Equal(whole.Select(Describe), pieces.Select(Describe));
         var space = new KeySpace([], DateTimeOffset.UnixEpoch.AddYears(50), TimeProvider.System, new Random(0))
         {
-            MaxValueBytes = MaxValueBytes,
-            Store = new MemoryStore(Guid.Empty, TimeProvider.System),
+            Store = new MemoryStore(Guid.Empty, TimeProvider.System).OpenSnapshot(),
         };
         foreach (RespRequest request in whole.Where(static request => request.Error is null))
         {
@@ -36,7 +38,7 @@ internal static class RedisTargets
     // Scripts are left out, because an endless one would take its whole time limit.
     private static void Evaluate(byte[][] arguments, KeySpace space)
     {
-        CommandInfo? info = CommandTable.Find(arguments[0]);
+        CommandInfo? info = CommandTable.Data.Find(arguments[0]);
         if (info?.Evaluate is null || info.Kind == CommandKind.Script || !info.Takes(arguments.Length))
         {
             return;
@@ -45,8 +47,8 @@ internal static class RedisTargets
         Array.ForEach(arguments, CheckAsKey);
         if (info.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys) is null)
         {
-            space.BeginCommand();
-            byte[] reply = Evaluator.Evaluate(info.ToCommand(arguments, keys, protocol: 2), space);
+            space.BeginCommand(MaxValueBytes);
+            byte[] reply = Engine.Execute(info.ToCommand(arguments, keys, protocol: 2), space).Reply!;
             Assert.False(reply.AsSpan().StartsWith("-ERR internal error"u8), Errors.TextOf(reply));
         }
     }

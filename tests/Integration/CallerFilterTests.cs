@@ -3,6 +3,8 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
 using Microsoft.Extensions.DependencyInjection;
 using Xunit.Abstractions;
 
@@ -44,9 +46,17 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
         [
             .. Enumerable.Range(0, Transaction.MaxOperations + 1).Select(static i => new Write($"k{i}", [1])),
         ];
-        string root = PagedValues.MediaTypeOf("list", length: 1, treeId: "1");
-        var get = new Command(["get"u8.ToArray(), "key"u8.ToArray()], ["key"]);
-        Task RunAsync(Command command) => node.WriteAsync(Transaction.OfRun([command], token: null, maxValueBytes: 9));
+        static ClientCommand CommandOf(byte[] name) =>
+            CommandTable.Data.Find(name)!.ToCommand([name, "key"u8.ToArray()], ["key"], protocol: 2);
+        ClientCommand get = CommandOf("get"u8.ToArray());
+        ClientCommand delete = CommandOf("del"u8.ToArray());
+        Task RunAsync(Command command) =>
+            node.WriteAsync(
+                new CommandRequest([
+                    [command],
+                ])
+            );
+        await RunAsync(get);
         Func<Task>[] invalid =
         [
             () => node.GetAsync(InternalKeys.IdempotencyExpiredThrough, default),
@@ -85,15 +95,33 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
             () => node.WriteAsync(new Transaction([], [KeyCondition.HasValue("key", new byte[(4 << 20) + 1])])),
             () => node.PutLocalAsync("key", null!, null),
             () => node.WriteAsync(Transaction.Of(new Write("key", [1]), new IdempotencyToken("\0r00", new byte[32]))),
-            // Only Redis commands may write a root.
-            () => node.WriteAsync(Transaction.Of(new Write("key", [], root))),
-            () => node.PutLocalAsync("key", [], root),
-            () => RunAsync(Command.OfDueRow(InternalKeys.DueRow("1"))),
-            () => RunAsync(get with { Work = (CommandWork)9 }),
-            () => RunAsync(get with { Scope = new ScriptScope(Database: 0, AllowedPrefix: null!) }),
+            () => RunAsync(new ResumeTask(TaskKind.DropTree, "1")),
+            () => RunAsync(new DeleteKeys([InternalKeys.IdempotencyExpiredThrough])),
+            () => RunAsync(get with { Kind = (CommandKind)99 }),
+            () =>
+                node.QueryAsync(
+                    new CommandRequest([
+                        [delete],
+                    ])
+                ),
+            () =>
+                node.QueryAsync(
+                    new CommandRequest([
+                        [delete with { Kind = get.Kind, Traits = get.Traits }],
+                    ])
+                ),
+            () => RunAsync(get with { Scope = new KeyScope(Database: 0, AllowedPrefix: null!) }),
             () => RunAsync(get with { Parts = [get], Versions = [] }),
-            () => RunAsync(get with { Keys = [], Parts = [get with { Work = CommandWork.Script }] }),
-            () => node.WriteAsync(Transaction.OfRun([get], token: null, 9) with { ClientTime = TimeSpan.MaxValue }),
+            () => RunAsync(get with { Keys = [], Parts = [get with { Kind = CommandKind.Script }] }),
+            () =>
+                node.WriteAsync(
+                    new CommandRequest(
+                        [
+                            [get],
+                        ],
+                        ExpectedCost: TimeSpan.MaxValue
+                    )
+                ),
         ];
         foreach (Func<Task> request in invalid)
         {

@@ -59,7 +59,7 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
             );
             INodeGrain grain = nodes.Client.GetGrain<INodeGrain>(node.Name); // gateways make the same call
             Transaction write = Transaction.Of(new Write(node.Name, [1]), token);
-            write = write.WithPosition((await grain.WriteAsync(write)).Committed);
+            write = (Transaction)write.WithPosition((await grain.WriteAsync(write)).Committed);
             Assert.Equal(
                 (WriteOutcome.Created, false),
                 await grain.WriteAsync(write) is var first ? (first.Outcome, first.IsReplay) : default

@@ -25,20 +25,26 @@ internal sealed class TestGateway : IAsyncDisposable
     private TestGateway(IConfiguration configuration)
     {
         GatewaySettings settings = GatewaySettings.Read(configuration);
+        RedisPort = settings.Redis.Port;
         _log = new ConsoleLog(configuration, LogLevel.Warning);
         _app = GatewayHostFactory.Build(settings, configuration, _log);
         _http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{settings.Http.Port}") };
     }
 
+    public int RedisPort { get; }
+
     /// <summary>Starts a gateway, and waits until it knows all nodes.</summary>
     public static async Task<TestGateway> StartAsync(TestNodes nodes)
     {
+        int[] ports = Ports.Free(2, [IPAddress.Loopback]);
         var settings = new Dictionary<string, string?>
         {
             ["Diststore:Cluster:Id"] = nodes.ClusterId,
             ["Diststore:Cluster:Join"] = string.Join(',', nodes.Silos.Select(silo => silo.GatewayAddress.Endpoint)),
             ["Diststore:Copies:MaxBytes"] = "0", // so that every read reaches a node
-            ["Diststore:Http:Port"] = $"{Ports.Free(1, [IPAddress.Loopback])[0]}",
+            ["Diststore:Http:Port"] = $"{ports[0]}",
+            ["Diststore:Redis:Port"] = $"{ports[1]}",
+            ["Diststore:Redis:AllowFlush"] = "true",
         };
         var gateway = new TestGateway(new ConfigurationBuilder().AddInMemoryCollection(settings).Build());
         gateway._app.Services.GetRequiredService<ILoggerFactory>().AddXUnit(nodes.Output);

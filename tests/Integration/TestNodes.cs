@@ -7,6 +7,7 @@ using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Grains;
 using Diststore.Grains.Hosting;
+using Diststore.Redis;
 using Diststore.Silo.Membership;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Configuration;
@@ -134,7 +135,7 @@ internal sealed class TestNodes : IAsyncDisposable
         silo.Services.AddSingleton<IStore>(new MemoryStore(Guid.NewGuid(), TimeProvider.System));
         silo.Services.AddSingleton<IDatagrams>(_bus.For(name));
         silo.Services.AddSingleton<IRequestStats>(Requests.GetOrAdd(name, static name => new FakeRequests(name)));
-        silo.AddDiststoreGrains(_settings with { Name = name }, maxValueBytes: 4 << 20);
+        silo.AddDiststoreGrains(_settings with { Name = name, Commands = new CommandEngine() }, maxValueBytes: 4 << 20);
         silo.Services.AddHostedService(services => new BusNode(services.GetRequiredService<Node>(), _bus));
         _configure?.Invoke(silo);
     }

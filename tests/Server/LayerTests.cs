@@ -1,7 +1,10 @@
+using System.Text.RegularExpressions;
 using System.Xml.Linq;
 using ArchUnitNET.Domain;
 using ArchUnitNET.Loader;
 using Diststore.Core.Nodes;
+using Diststore.Redis;
+using Diststore.Redis.Types;
 using Diststore.Server.Http;
 using Diststore.Tests.Common;
 
@@ -11,10 +14,10 @@ namespace Diststore.Server.Tests;
 /// Checks the layers of <c>docs/ARCHITECTURE.md</c>. A folder may use its own subfolders and the folders of lower
 /// layers. Each list has the lowest layer first.
 /// </summary>
-public sealed class LayerTests
+public sealed partial class LayerTests
 {
     private static readonly Architecture Code = new ArchLoader()
-        .LoadAssemblies(typeof(Node).Assembly, typeof(DiststoreHttp).Assembly)
+        .LoadAssemblies(typeof(Node).Assembly, typeof(CommandEngine).Assembly, typeof(DiststoreHttp).Assembly)
         .Build();
 
     // The projects that each project of src may reference. A new project needs a row here.
@@ -24,7 +27,8 @@ public sealed class LayerTests
         ["Storage"] = ["Core"],
         ["Contracts"] = ["Core"],
         ["Grains"] = ["Core", "Contracts"],
-        ["Server"] = ["Core"],
+        ["Redis"] = ["Core"],
+        ["Server"] = ["Redis"],
         ["Silo"] = ["Core", "Storage", "Contracts", "Grains", "Server"],
         ["Gateway"] = ["Core", "Contracts", "Server"],
         ["Client"] = [],
@@ -70,6 +74,35 @@ public sealed class LayerTests
         [""],
     ];
 
+    private static readonly string[][] EngineLayers =
+    [
+        ["Resp"],
+        ["Types"],
+        ["Commands"],
+        ["Scripts"],
+        [""],
+    ];
+
+    // Folders that are joined by a plus sign may use each other.
+    private static readonly string[][] RedisPortLayers =
+    [
+        ["Cluster"],
+        ["PubSub"],
+        ["Sessions+Handlers"],
+        [""],
+    ];
+
+    // These files have the addresses for Sentinel's clients, and the names of the databases.
+    private static readonly string[] MayMentionRedis =
+    [
+        "IRedisLocator.cs",
+        "KeyGroups.cs",
+        "Node.cs",
+        "NodeSettings.cs",
+        "ReplicationMessages.cs",
+        "StatusReporter.cs",
+    ];
+
     [Fact]
     public void A_project_references_only_lower_projects()
     {
@@ -85,10 +118,12 @@ public sealed class LayerTests
         }
     }
 
-    [Fact]
-    public void Core_uses_no_runtime_no_web_server_no_sockets_and_no_RocksDB()
+    [Theory]
+    [InlineData(typeof(Node))]
+    [InlineData(typeof(CommandEngine))]
+    public void Core_and_the_engine_use_no_runtime_no_web_server_no_sockets_and_no_RocksDB(System.Type type)
     {
-        string[] used = [.. typeof(Node).Assembly.GetReferencedAssemblies().Select(static assembly => assembly.Name!)];
+        string[] used = [.. type.Assembly.GetReferencedAssemblies().Select(static assembly => assembly.Name!)];
 
         Assert.Contains("Orleans.Serialization.Abstractions", used);
         Assert.DoesNotContain(used, static name =>
@@ -104,6 +139,26 @@ public sealed class LayerTests
 
     [Fact]
     public void A_folder_of_Http_uses_only_lower_layers() => AssertLayers("Diststore.Server.Http", HttpLayers);
+
+    [Fact]
+    public void A_folder_of_the_engine_uses_only_lower_layers() => AssertLayers("Diststore.Redis", EngineLayers);
+
+    [Fact]
+    public void A_folder_of_the_Redis_port_uses_only_lower_layers() =>
+        AssertLayers("Diststore.Server.Redis", RedisPortLayers);
+
+    [Fact]
+    public void Core_mentions_Redis_only_for_addresses_and_the_names_of_databases()
+    {
+        IEnumerable<string?> files = CoreLayers
+            .SelectMany(static layer => layer)
+            .Select(static folder => Path.Combine(Programs.Root(), "src", "Core", folder))
+            .SelectMany(static folder => Directory.GetFiles(folder, "*.cs", SearchOption.AllDirectories))
+            .Where(static file => RedisWords().IsMatch(File.ReadAllText(file)))
+            .Select(Path.GetFileName);
+
+        Assert.Equal(MayMentionRedis, files.Order(StringComparer.Ordinal));
+    }
 
     [Fact]
     public void A_use_of_a_higher_layer_is_found()
@@ -127,7 +182,7 @@ public sealed class LayerTests
         var violations = new SortedSet<string>(StringComparer.Ordinal);
         foreach (IType type in Code.Types)
         {
-            if (FolderOf(type, root) is not { } folder)
+            if (PartOf(type) is not { } folder)
             {
                 continue;
             }
@@ -140,7 +195,7 @@ public sealed class LayerTests
 
             foreach (IType used in type.Dependencies.Select(static dependency => dependency.Target))
             {
-                if (FolderOf(used, root) is { } other && other != folder && LayerOf(other) >= LayerOf(folder))
+                if (PartOf(used) is { } other && other != folder && LayerOf(other) >= LayerOf(folder))
                 {
                     violations.Add($"{type.FullName} uses {used.FullName}");
                 }
@@ -148,6 +203,13 @@ public sealed class LayerTests
         }
 
         return violations;
+
+        string? PartOf(IType type)
+        {
+            string? folder = FolderOf(type, root);
+            return layers.SelectMany(static layer => layer).FirstOrDefault(part => part.Split('+').Contains(folder))
+                ?? folder;
+        }
 
         int LayerOf(string folder) => Array.FindIndex(layers, layer => layer.Contains(folder));
     }
@@ -163,4 +225,7 @@ public sealed class LayerTests
 
         return name[(root.Length + 1)..].Split('.')[0];
     }
+
+    [GeneratedRegex(@"Redis|\bredis\b|\bRESP|vnd\.diststore")]
+    private static partial Regex RedisWords();
 }

@@ -79,7 +79,7 @@ internal static class Mutation
             "PagePurgedAsRecord" or "RoleNotCheckedAfterThread" or "FailedPartNotUndone" => () =>
                 new SimCluster(seed).RunCollections(faults),
             "NoReceipts" or "UnknownPopIsNil" => () => new SimCluster(seed).RunQueues(faults),
-            "CommandsRepeatTwice" => () => new SimCluster(seed).RunCommands(faults),
+            "CommandsRepeatTwice" or "QuerySkipsLease" => () => new SimCluster(seed).RunCommands(faults),
             _ when name.StartsWith("Voters", StringComparison.Ordinal) => () => new SimMetadata(seed).Run(faults),
             _ => () => RunLoad(name, seed, faults),
         };

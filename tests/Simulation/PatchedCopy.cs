@@ -20,6 +20,7 @@ public sealed class PatchedCopy : IAsyncLifetime
         "Directory.Packages.props",
         "tests/Directory.Build.targets",
         "src/Core",
+        "src/Redis",
         "src/Server",
         "tests/Simulation",
         "tests/Common",

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
+using System.Text.Json;
 
 namespace Diststore.Simulation;
 
@@ -159,6 +160,19 @@ public sealed class ProtocolTests
             Assert.True(
                 clients is { Runs: > 50, Transactions: { Done: > 20, Prevented: > 0 } },
                 $"seed {seed}: {clients.Runs} runs, {clients.Transactions}"
+            );
+            SimQueryCounter queries = cluster.Queries;
+            Assert.True(
+                cluster.QueryClients.Reads > 100
+                    && queries
+                        is {
+                            InMemory: > 50,
+                            OnSnapshots: > 30,
+                            OnOldSnapshots: > 0,
+                            InBatches: > 20,
+                            TooCostlyForBatches: > 0
+                        },
+                $"seed {seed}: {cluster.QueryClients.Reads} reads, {JsonSerializer.Serialize(queries)}"
             );
         });
 

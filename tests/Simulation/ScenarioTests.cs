@@ -112,8 +112,15 @@ public sealed class ScenarioTests
         _cluster.RunFor(SettlingTime);
         SimNode[] masters = [.. _cluster.Masters.OrderBy(static master => master.Name, StringComparer.Ordinal)];
         Kill(masters);
-        masters[0].JumpWallClock(TimeSpan.FromHours(1));
         Array.ForEach(masters, _cluster.StartIfDown);
+
+        // Each process starts with a random wall clock.
+        foreach (SimNode node in _cluster.Nodes)
+        {
+            node.JumpWallClock(masters[1].Clock.GetUtcNow() - node.Clock.GetUtcNow());
+        }
+
+        masters[0].JumpWallClock(TimeSpan.FromHours(1));
         _cluster.RunFor(SettlingTime);
 
         Assert.Equal(masters[1].Name, View.Primary.Name);

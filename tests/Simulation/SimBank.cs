@@ -192,7 +192,7 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
                     break;
                 }
 
-                transaction = transaction.WithPosition(current);
+                transaction = (Transaction)transaction.WithPosition(current);
                 continue;
             }
 

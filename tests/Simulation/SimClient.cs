@@ -1,5 +1,5 @@
-using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Protocol;
+using Diststore.Redis.Commands;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Simulation;

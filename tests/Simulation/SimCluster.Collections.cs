@@ -2,24 +2,20 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Simulation;
 
-/// <content>Redis collections in pages.</content>
+/// <summary><content>Redis collections in pages.</content></summary>
 internal sealed partial class SimCluster
 {
-    private static readonly TimeSpan DueRowTime = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan TaskTime = TimeSpan.FromSeconds(5);
 
-    /// <summary>The numbers of trees that had pages, of those that were dropped, and of other due rows.</summary>
+    /// <summary>The numbers of trees that had pages, of those that were dropped, and of other tasks.</summary>
     public (int Paged, int Dropped, int Cut, int Indexes) Trees
     {
         get
         {
-            string[] works =
-            [
-                .. _applied.Keys.Where(InternalKeys.IsDueRow).Select(static key => InternalKeys.ReadDueRow(key).Work),
-            ];
             int paged = _applied.Keys.Where(InternalKeys.IsPage).DistinctBy(static key => key.Split('/')[0]).Count();
-            int dropped = works.Count(static work => work.Length == 0);
-            int indexes = works.Count(static work => work == "index");
-            return (paged, dropped, works.Length - dropped - indexes, indexes);
+            return (paged, Count(TaskKind.DropTree), Count(TaskKind.CutSubtrees), Count(TaskKind.CleanIndex));
+
+            int Count(TaskKind kind) => _applied.Keys.Count(key => InternalKeys.TaskKindOf(key) == kind);
         }
     }
 
@@ -32,20 +28,20 @@ internal sealed partial class SimCluster
     }
 
     // Comes after all other checks, because it lets keys expire.
-    private void AwaitDueRows()
+    private void AwaitTasks()
     {
         foreach (SimNode master in Masters)
         {
-            // A due row has the time of the primary that wrote it, and the wall clocks differ by hours.
+            // A task has the time of the primary that wrote it, and the wall clocks differ by hours.
             master.JumpWallClock(TimeSpan.FromDays(2));
         }
 
-        RunFor(DueRowTime);
+        RunFor(TaskTime);
     }
 
     private void CheckCollections()
     {
-        AwaitDueRows();
+        AwaitTasks();
         foreach (SimNode master in Masters)
         {
             new SimTrees(_pump, master.Disk).Check();

@@ -3,7 +3,7 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Simulation;
 
-/// <content>Job queues with blocking pops.</content>
+/// <summary><content>Job queues with blocking pops.</content></summary>
 internal sealed partial class SimCluster
 {
     /// <summary>Like <see cref="Run"/>, with producers and workers, and little other load.</summary>
@@ -37,7 +37,7 @@ internal sealed partial class SimCluster
 
     private void CheckQueues()
     {
-        AwaitDueRows();
+        AwaitTasks();
         QueueClients.Check();
         foreach (SimNode master in Masters)
         {

@@ -5,7 +5,7 @@ using Diststore.Core.Model.Views;
 
 namespace Diststore.Simulation;
 
-/// <content>A primary that is replaced and does not know it.</content>
+/// <summary><content>A primary that is replaced and does not know it.</content></summary>
 internal sealed partial class SimCluster
 {
     /// <summary>
@@ -62,13 +62,13 @@ internal sealed partial class SimCluster
     }
 
     /// <summary>
-    /// Replaces a primary by the secondary, whose replies it still receives, at once or late. It gets strong reads all
-    /// the time. It may then be cut off, or paused. Its lease must not answer a read that began after the first write
-    /// of the new primary.
+    /// Replaces a primary by the secondary, whose replies it still receives, at once or late. It gets strong reads and
+    /// queries all the time. It may then be cut off, or paused. Its lease must not answer a read that began after the
+    /// first write of the new primary.
     /// </summary>
     public void RunReplacingPrimaryWithLease()
     {
-        const string Key = "key";
+        const string Key = SimQueryClients.KeyPrefix + "key";
         Call(Nodes[0], static node => node.WriteAsync(new Write(Key, [1])));
         RunFor(Settling);
         MasterView view = Storage.View!;
@@ -83,6 +83,7 @@ internal sealed partial class SimCluster
         var scheduler = new SimScheduler(_pump, "reader", 301);
         bool hasNewValue = false;
         int reads = 0;
+        int queries = 0;
         Read();
         for (int i = 0; i < 30_000 && next.Node!.Role != NodeRole.Primary; i++)
         {
@@ -100,16 +101,17 @@ internal sealed partial class SimCluster
             _pump.Schedule(TimeSpan.FromMilliseconds(_pump.Random.Next(1000)), former.Scheduler.Resume);
         }
 
-        scheduler.Post(async () => hasNewValue = (await next.Node!.WriteAsync(new Write(Key, [2]))).IsAcknowledged);
+        scheduler.Post(async () => hasNewValue = (await next.Node!.WriteAsync(new Write(Key, [2, 2]))).IsAcknowledged);
         RunFor(Settling);
         _pump.Require(
-            hasNewValue && reads > 0,
-            $"the primary answered {reads} reads; the next one acknowledged a write: {hasNewValue}; {Storage.View}"
+            hasNewValue && reads > 0 && queries > 0,
+            $"{reads} reads, {queries} queries; the next primary wrote: {hasNewValue}; {Storage.View}"
         );
 
         void Read()
         {
             scheduler.Post(ReadAsync);
+            scheduler.Post(QueryAsync);
             _pump.Schedule(TimeSpan.FromMilliseconds(5), Read);
         }
 
@@ -122,6 +124,14 @@ internal sealed partial class SimCluster
                 !isLater || read.Entry is null || read.Entry.Value![0] == 2,
                 "a strong read shows an overwritten value"
             );
+        }
+
+        async Task QueryAsync()
+        {
+            bool isLater = hasNewValue;
+            string[] reply = await RedisClients.SendOnceAsync(former.Node!, [$"STRLEN {Key}"]);
+            queries += reply is [":1"] ? 1 : 0;
+            _pump.Require(!isLater || reply is not [":1"], "a query shows an overwritten value");
         }
     }
 }

@@ -5,7 +5,7 @@ using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
-using Diststore.Server.Redis.Commands;
+using Diststore.Redis;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging;
 
@@ -81,8 +81,10 @@ internal sealed partial class SimCluster
         Bank = new SimBank(_pump, Nodes, _history);
         RedisClients = new SimRedisClients(_pump, Nodes, _history);
         CollectionClients = new SimCollectionClients(_pump, Nodes, RedisClients);
-        var receipts = new SimReceipts(new CommandEvaluator(SimCollectionClients.PageBytes), _applied);
-        _settings = _settings with { Commands = receipts };
+        var receipts = new SimReceipts(new CommandEngine(SimCollectionClients.PageBytes), _applied);
+        QueryClients = new SimQueryClients(_pump, Nodes, RedisClients, _history);
+        Queries = new SimQueryCounter(receipts, _applied);
+        _settings = _settings with { Commands = Queries };
         QueueClients = new SimQueueClients(_pump, Nodes, receipts, _timeline);
 
         // Watch all keys, the expiring ones, and the others without their values.
@@ -132,6 +134,10 @@ internal sealed partial class SimCluster
     public SimCollectionClients CollectionClients { get; }
 
     public SimQueueClients QueueClients { get; }
+
+    public SimQueryClients QueryClients { get; }
+
+    public SimQueryCounter Queries { get; }
 
     public SimViewStorage Storage { get; }
 
@@ -275,6 +281,7 @@ internal sealed partial class SimCluster
             RedisClients.Start(i);
         }
 
+        QueryClients.Start();
         Run(faultDuration, clients: 1, localClients: 0, gatewayClients: 0, bankClients: 0);
     }
 

@@ -1,4 +1,3 @@
-using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Simulation;

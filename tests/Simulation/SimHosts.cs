@@ -85,12 +85,16 @@ internal sealed class SimNode(
         }
 
         _store = new SimStore(_disk, Pump, _clock) { HistoryStarted = timeline.OnHistoryStarted, Stores = _quarantine };
-        CommandThread = new SimCommandThread(Pump, _clock);
+        SimClock clock = _clock;
+        CommandThread = new SimCommandThread(Pump, clock, maxShortDelayMilliseconds: 3);
         var node = new Node(
             settings with
             {
                 Name = Name,
                 CommandThread = CommandThread,
+
+                // The delay lets several batches be applied while a query holds its snapshot.
+                NewQueryThread = () => new SimCommandThread(Pump, clock, maxShortDelayMilliseconds: 60),
             },
             _store,
             new SimTransport(network, this, registries),

@@ -1,10 +1,11 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Server.Redis.Blocking;
+using Diststore.Redis.Commands;
+using Microsoft.Extensions.Logging;
 
 namespace Diststore.Simulation;
 
-/// <summary>Watches the evaluator of all nodes, to find the receipts of a command in the log.</summary>
-internal sealed class SimReceipts(ICommandEvaluator evaluator, AppliedLog applied) : ICommandEvaluator
+/// <summary>Watches the engine of all nodes, to find the receipts of a command in the log.</summary>
+internal sealed class SimReceipts(ICommandEngine engine, AppliedLog applied) : ICommandEngine
 {
     // The keys of the rows. The network passes references, so the array of arguments identifies a command.
     private readonly Dictionary<byte[][], List<string>> _rows = [];
@@ -18,23 +19,32 @@ internal sealed class SimReceipts(ICommandEvaluator evaluator, AppliedLog applie
     /// <summary>The sequence of the last entry that any node has applied.</summary>
     public long LastSequence => applied.LastSequence;
 
-    public byte[] Evaluate(Command command, KeySpace keys)
+    public bool IsValid(Command command) => engine.IsValid(command);
+
+    public CommandResult Execute(Command command, KeySpace keys)
     {
-        if (command.AttemptId is { } id)
+        if (command is ClientCommand { AttemptId: { } id } attempt)
         {
-            _rows.TryAdd(command.Arguments, []);
-            _rows[command.Arguments].Add(InternalKeys.DueRow(Receipts.TreeId, id));
+            _rows.TryAdd(attempt.Arguments, []);
+            _rows[attempt.Arguments].Add(UnackedPops.KeyOf(id));
         }
-        else if (
-            command.Keys is [var key]
-            && key.StartsWith(InternalKeys.DueRow(Receipts.TreeId), StringComparison.Ordinal)
+
+        return engine.Execute(command, keys);
+    }
+
+    public byte[]? Resume(DeferredTask task, KeySpace keys, ILogger logger)
+    {
+        // The process of a client that has left requeues its pop before that is due.
+        if (
+            task.Kind == TaskKind.RequeuePop
+            && keys.Stored.GetValueOrDefault(UnackedPops.KeyOf(task.Id)).Head?.ExpiresAt <= keys.Now
         )
         {
             Sweeps++;
             Swept?.Invoke();
         }
 
-        return evaluator.Evaluate(command, keys);
+        return engine.Resume(task, keys, logger);
     }
 
     /// <summary>Returns the committed receipts of a command's attempts, and their tombstones.</summary>

@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
-using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -21,6 +21,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     private const int PageBytes = 600;
     private const int IndexRows = 6;
 
+    private const double CacheMissRate = 0.25;
+
     private Task _tail = Task.CompletedTask;
     private StoreFailedException? _failure;
 
@@ -113,13 +115,16 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
 
     public ValueTask<Entry?> ReadAsync(string key) => disk.Content.ReadAsync(key);
 
-    public Entry? Read(string key) => disk.Content.Read(key);
+    public IKeyReader OpenSnapshot() => new Snapshot(disk.Content.OpenSnapshot());
 
-    // Few heads, so that the deletion of a tree needs several steps.
-    public HeadPage ScanHeads(HeadScan scan) =>
-        disk.Content.ScanHeads(scan with { MaxBytes = Math.Min(scan.MaxBytes, 4 * PageBytes) });
-
-    public bool TryRead(string key, out Entry? entry) => disk.Content.TryRead(key, out entry);
+    // A miss sends a query to a thread.
+    public bool TryRead(string key, out Entry? entry)
+    {
+        entry = null;
+        bool mayMiss = InternalKeys.IsPage(key) || key.StartsWith(SimQueryClients.KeyPrefix, StringComparison.Ordinal);
+        bool misses = mayMiss && pump.Random.NextDouble() < CacheMissRate;
+        return !misses && disk.Content.TryRead(key, out entry);
+    }
 
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>
         disk.Content.ReadManyAsync(keys, Math.Min(maxBytes, PageBytes));
@@ -141,8 +146,11 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows) =>
         disk.Content.ReadChangeIndexAsync(since, Math.Min(maxRows, IndexRows));
 
-    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit) =>
-        disk.Content.ReadExpiredAsync(now, limit);
+    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(
+        DateTimeOffset now,
+        int limit,
+        TaskKind kind = TaskKind.None
+    ) => disk.Content.ReadExpiredAsync(now, limit, kind);
 
     public ValueTask<ScrubResult?> ScrubAsync(bool restart) => disk.Content.ScrubAsync(restart);
 
@@ -208,4 +216,17 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
         operation.IsCompleted
             ? operation.GetAwaiter().GetResult()
             : throw new InvalidOperationException("an operation of a MemoryStore did not complete synchronously");
+
+    private sealed class Snapshot(IKeyReader content) : IKeyReader
+    {
+        public KeyCounts KeyCounts => content.KeyCounts;
+
+        public KeyState Read(string key, bool needsValue) => content.Read(key, needsValue);
+
+        // Few headers, so that the deletion of a tree needs several steps.
+        public HeadPage ScanHeads(HeadScan scan) =>
+            content.ScanHeads(scan with { MaxBytes = Math.Min(scan.MaxBytes, 4 * PageBytes) });
+
+        public void Dispose() => content.Dispose();
+    }
 }

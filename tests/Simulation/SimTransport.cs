@@ -119,6 +119,9 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
 
     public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) => CallAsync(p => p.ListFromPrimaryAsync(query));
 
+    public Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request) =>
+        CallAsync(p => p.QueryOnPrimaryAsync(request));
+
     public Task<GatewayInvalidationReply?> PollOnPrimaryAsync(GatewayInvalidationRequest request) =>
         CallAsync(p => p.PollOnPrimaryAsync(request));
 

@@ -1,12 +1,11 @@
 using System.Text;
 using Diststore.Core.Model.Entries;
-using Diststore.Server.Formats;
-using Diststore.Server.Redis.Collections;
+using Diststore.Redis.Types;
 using Diststore.Tests.Common;
 
 namespace Diststore.Simulation;
 
-/// <summary>Reads all collections of a store from their rows, and checks them. All due rows must be done.</summary>
+/// <summary>Reads all collections of a store from their rows, and checks them. All tasks must be done.</summary>
 internal sealed class SimTrees(Pump pump, MemoryStore store)
 {
     private readonly HashSet<string> _reachedPages = new(StringComparer.Ordinal);
@@ -17,7 +16,7 @@ internal sealed class SimTrees(Pump pump, MemoryStore store)
         Entry[] live = [.. SimBackup.EntriesOf(store).Where(static entry => !entry.IsTombstone)];
         Entry[] keys = [.. live.Where(static entry => !InternalKeys.IsInternal(entry.Key))];
         Entry[] pages = [.. live.Where(static entry => InternalKeys.IsPage(entry.Key))];
-        foreach (Entry root in keys.Where(static key => CollectionValues.KindOf(key.ContentType) != ValueKind.String))
+        foreach (Entry root in keys.Where(static key => CollectionValues.KindOf(key.Format) != ValueKind.String))
         {
             ReadCollection(root);
         }
@@ -25,7 +24,7 @@ internal sealed class SimTrees(Pump pump, MemoryStore store)
         foreach (Entry entry in live)
         {
             string name = InternalKeys.NameOf(entry.Key);
-            pump.Require(!InternalKeys.IsDueRow(entry.Key), $"the work of {name} was not done");
+            pump.Require(InternalKeys.TaskKindOf(entry.Key) == TaskKind.None, $"the work of {name} was not done");
             pump.Require(!InternalKeys.IsPage(entry.Key) || _reachedPages.Contains(entry.Key), $"{name} is an orphan");
         }
 
@@ -40,12 +39,12 @@ internal sealed class SimTrees(Pump pump, MemoryStore store)
     /// <summary>Returns the elements of a list; none if the key does not exist.</summary>
     public IEnumerable<string> ElementsOf(string key)
     {
-        if (store.Read(key) is not { IsTombstone: false } root)
+        if (store.ReadAsync(key).AsTask().Result is not { IsTombstone: false } root)
         {
             return [];
         }
 
-        pump.Require(CollectionValues.KindOf(root.ContentType) == ValueKind.List, $"{key} is no list any more");
+        pump.Require(CollectionValues.KindOf(root.Format) == ValueKind.List, $"{key} is no list any more");
         return ReadCollection(root).Select(static item => Encoding.ASCII.GetString(item.Value.Span));
     }
 
@@ -53,17 +52,16 @@ internal sealed class SimTrees(Pump pump, MemoryStore store)
 
     private List<Item> ReadCollection(Entry root)
     {
-        ValueKind kind = CollectionValues.KindOf(root.ContentType);
-        string? treeId = PagedValues.TreeOf(root.ContentType);
+        ValueKind kind = CollectionValues.KindOf(root.Format);
+        string? treeId = root.Format.Tree;
         TopPage[]? tops = treeId is null ? CollectionValues.ReadTrees(kind, root.Value!) : ReadTops(treeId, kind);
         pump.Require(tops is not null, $"the value of {root.Key} is malformed");
         List<Item>[] trees = [.. tops!.Select((top, index) => ReadItems(top.Page, top, treeId, index))];
         List<Item> items = trees[0];
         pump.Require(items.Count > 0, $"{root.Key} exists without elements");
         pump.Require(
-            treeId is null
-                || root.ContentType == PagedValues.MediaTypeOf(CollectionValues.NameOf(kind), items.Count, treeId),
-            $"{root.Key} has {items.Count} elements, but the media type {root.ContentType}"
+            treeId is null || root.Format.Length == items.Count,
+            $"{root.Key} has {items.Count} elements, but the format {root.Format}"
         );
         for (int i = 0; kind != ValueKind.List && i < trees.Length; i++)
         {
@@ -122,7 +120,7 @@ internal sealed class SimTrees(Pump pump, MemoryStore store)
 
     private PageReader Open(string key)
     {
-        byte[]? value = store.Read(key)?.Value;
+        byte[]? value = store.ReadAsync(key).AsTask().Result?.Value;
         pump.Require(value is not null, $"{InternalKeys.NameOf(key)} is missing");
         pump.Require(_reachedPages.Add(key), $"{InternalKeys.NameOf(key)} has two parents");
         return new PageReader(value!);

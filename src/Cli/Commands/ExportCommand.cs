@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.CommandLine;
 using System.Text.Json;
+using System.Text.RegularExpressions;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
 using Diststore.Client;
@@ -8,7 +9,7 @@ using Diststore.Client;
 namespace Diststore.Cli.Commands;
 
 /// <summary>Exports entries as lines of JSON.</summary>
-internal sealed class ExportCommand : ClusterCommand
+internal sealed partial class ExportCommand : ClusterCommand
 {
     // Lines are collected until they have this size, and then written to the file together.
     private const int BufferBytes = 256 * 1024;
@@ -51,39 +52,39 @@ internal sealed class ExportCommand : ClusterCommand
         string prefix = parsed.GetValue(_prefix) ?? "";
         // An export is not a snapshot. A watch from this position shows all changes that the export may have missed.
         string startPosition = await client.GetPositionAsync(cancellationToken);
-        long keyCount;
+        (long Keys, int Code) result;
         Stream? stream = await FileNames.OpenOutputAsync(Terminal, name, cancellationToken);
         if (stream is null)
         {
             // OpenOutputAsync returns null for a regular or new file. Such a file is replaced or created only when the
             // export is complete.
             await using var file = new AtomicFile(name!);
-            keyCount = await WriteAsync(client, prefix, file.Content, cancellationToken);
+            result = await WriteAsync(client, prefix, file.Content, cancellationToken);
             file.Complete(overwrite: true);
         }
         else if (stream == Terminal.Output)
         {
             // Prints no summary, because the summary would become a part of the export.
-            await WriteAsync(client, prefix, stream, cancellationToken);
-            return ExitCode.Success;
+            return (await WriteAsync(client, prefix, stream, cancellationToken)).Code;
         }
         else
         {
             await using (stream)
             {
-                keyCount = await WriteAsync(client, prefix, stream, cancellationToken);
+                result = await WriteAsync(client, prefix, stream, cancellationToken);
             }
         }
 
-        return await PrintAsync(
+        await PrintAsync(
             parsed,
-            new ExportOutput(keyCount, startPosition),
-            $"{keyCount}\t{startPosition}",
-            $"{keyCount:N0} keys exported. Changes since the start: diststore watch --since {startPosition}"
+            new ExportOutput(result.Keys, startPosition),
+            $"{result.Keys}\t{startPosition}",
+            $"{result.Keys:N0} keys exported. Changes since the start: diststore watch --since {startPosition}"
         );
+        return result.Code;
     }
 
-    private async Task<long> WriteAsync(
+    private async Task<(long Keys, int Code)> WriteAsync(
         DiststoreClient client,
         string prefix,
         Stream destination,
@@ -91,12 +92,20 @@ internal sealed class ExportCommand : ClusterCommand
     )
     {
         long keyCount = 0;
+        int code = ExitCode.Success;
         using var progress = new ProgressLine(Terminal);
         var buffer = new ArrayBufferWriter<byte>(BufferBytes);
         await using Utf8JsonWriter json = EntryJson.Writer(buffer);
         var options = new ListOptions { Consistency = Consistency.Strong };
         await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, options, cancellationToken))
         {
+            if (CollectionTypes().IsMatch(entry.ContentType))
+            {
+                Terminal.Report($"skipped the Redis collection '{EscapedText.Of(entry.Key)}'; import --to can copy it");
+                code = ExitCode.Refused;
+                continue;
+            }
+
             FileEntry.Write(json, buffer, entry);
             keyCount++;
             if (buffer.WrittenCount >= BufferBytes)
@@ -108,6 +117,9 @@ internal sealed class ExportCommand : ClusterCommand
         }
 
         await destination.WriteAsync(buffer.WrittenMemory, cancellationToken);
-        return keyCount;
+        return (keyCount, code);
     }
+
+    [GeneratedRegex(@"^application/vnd\.diststore\.(hash|list|set|zset|stream)(;|$)")]
+    private static partial Regex CollectionTypes();
 }

@@ -46,6 +46,12 @@ internal sealed class ImportCommand : ClusterCommand
         Description = "With --to: file with the password or token of the target in its first line.",
         HelpName = "FILE",
     };
+    private readonly Option<string?> _match = new("--match")
+    {
+        Description = "With --to: on both sides, ignore the keys that do not match this pattern of SCAN.",
+        HelpName = "PATTERN",
+    };
+
     private readonly Option<bool> _replace = new("--replace")
     {
         Description = "With --to: accept a target that has keys. Overwrites or deletes all of them.",
@@ -65,7 +71,7 @@ internal sealed class ImportCommand : ClusterCommand
             "diststore import redis://10.0.0.1:6379 --to redis://10.0.0.11:6379 --to-password-file token"
         )
     {
-        AddParameters(_file, _dryRun, _connections, _to, _fromPasswordFile, _toPasswordFile, _replace, _force);
+        AddParameters(_file, _dryRun, _connections, _to, _fromPasswordFile, _toPasswordFile, _match, _replace, _force);
     }
 
     /// <inheritdoc/>
@@ -81,7 +87,7 @@ internal sealed class ImportCommand : ClusterCommand
             return await ImportRedisAsync(name ?? "", to, parsed, cancellationToken);
         }
 
-        Option[] redisOptions = [_fromPasswordFile, _toPasswordFile, _replace, _force];
+        Option[] redisOptions = [_fromPasswordFile, _toPasswordFile, _match, _replace, _force];
         bool isForRedis = Array.Exists(redisOptions, option => parsed.GetResult(option) is { Implicit: false });
         if (isForRedis || name?.Contains("://") == true)
         {
@@ -129,6 +135,8 @@ internal sealed class ImportCommand : ClusterCommand
         DiststoreClientOptions options = Shared.ClientOptionsOf(parsed);
         await using var source = await RedisServer.ConnectAsync(sourceAddress, "source", options, cancellationToken);
         await using var target = await RedisServer.ConnectAsync(targetAddress, "target", options, cancellationToken);
+        source.Pattern = parsed.GetValue(_match) ?? "*";
+        target.Pattern = source.Pattern;
         var run = new RedisImportRun(source, target, Terminal)
         {
             Replaces = parsed.GetValue(_replace),

@@ -81,15 +81,15 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
             throw Refusal($"keys would expire {leadSeconds:N0} s early by the clock of {target.Name}; set both clocks");
         }
 
-        bool targetHasKeys = (await target.CountKeysAsync()).Count > 0;
-        if (targetHasKeys && (await source.CountKeysAsync()).Count == 0)
+        bool targetHasKeys = await target.HasKeysAsync();
+        if (targetHasKeys && !await source.HasKeysAsync())
         {
             throw Refusal($"{source.Name} is empty, but {target.Name} has keys; check the order of the addresses");
         }
 
         if (targetHasKeys && !Replaces)
         {
-            throw Refusal($"{target.Name} is not empty; --replace overwrites or deletes all of its keys");
+            throw Refusal($"{target.Name} is not empty; --replace overwrites or deletes all matching keys");
         }
     }
 

@@ -39,6 +39,9 @@ internal sealed class RedisServer : IAsyncDisposable
 
     public bool IsDiststore => Info("server_name") == "diststore";
 
+    /// <summary>Limits the keys that scans return.</summary>
+    public string Pattern { get; set; } = "*";
+
     public Version Version => Version.TryParse(Info("redis_version"), out Version? version) ? version : new(0, 0);
 
     public int DatabaseCount { get; private set; }
@@ -160,7 +163,9 @@ internal sealed class RedisServer : IAsyncDisposable
         return counts;
     }
 
-    /// <summary>Returns the keys of these databases in pages. A key can be in several pages, but only once in each.</summary>
+    /// <summary>
+    /// Returns the keys of these databases in pages. A key can be in several pages, but only once in each.
+    /// </summary>
     public async IAsyncEnumerable<KeyName[]> ScanAsync(IEnumerable<int> databases)
     {
         foreach (int database in databases)
@@ -168,13 +173,16 @@ internal sealed class RedisServer : IAsyncDisposable
             string cursor = "0";
             do
             {
-                RedisResult page = await CallAsync(database, "SCAN", cursor, "COUNT", KeysPerScan);
+                RedisResult page = await CallAsync(database, "SCAN", cursor, "MATCH", Pattern, "COUNT", KeysPerScan);
                 cursor = (string)page[0]!;
                 byte[][] names = (byte[][])page[1]!;
                 yield return [.. names.DistinctBy(Convert.ToBase64String).Select(name => new KeyName(database, name))];
             } while (cursor != "0");
         }
     }
+
+    public async Task<bool> HasKeysAsync() =>
+        await ScanAsync((await CountKeysAsync()).Keys).AnyAsync(static page => page.Length > 0);
 
     /// <summary>Returns the reason why the server refuses each command for a key, or null.</summary>
     public async Task<string?> CheckNameAsync(KeyName key)

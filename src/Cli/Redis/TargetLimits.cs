@@ -11,7 +11,6 @@ internal sealed class TargetLimits(RedisServer target, long maxStringBytes, long
     // The limits of a node, from docs/redis.md.
     private const int MaxElementBytes = 4 << 20;
     private const int MaxExpiryDays = 36_500;
-    private const double UsableQuota = 0.9;
 
     public static async Task<TargetLimits> ReadAsync(RedisServer target)
     {
@@ -57,13 +56,12 @@ internal sealed class TargetLimits(RedisServer target, long maxStringBytes, long
     public string? CheckRoom(long bytes)
     {
         long quota = target.InfoNumber("maxmemory");
-        long room = target.IsDiststore ? (long)(quota * UsableQuota) : quota;
-        if (quota == 0 || bytes <= room)
+        if (quota == 0 || bytes <= quota)
         {
             return null;
         }
 
         string setting = target.IsDiststore ? "Data:MaxBytes" : "maxmemory";
-        return $"the data needs at least {Bytes.Text(bytes)}, but the target has room for {Bytes.Text(room)} ({setting})";
+        return $"the data needs at least {Bytes.Text(bytes)}, but the target has room for {Bytes.Text(quota)} ({setting})";
     }
 }

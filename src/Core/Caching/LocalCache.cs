@@ -165,27 +165,33 @@ internal sealed class LocalCache
     }
 
     /// <summary>
-    /// Updates the copies of the keys that an acknowledged transaction of this process has written. A key gets a copy
+    /// Updates the copies of the keys that an acknowledged request of this process has written. A key gets a copy
     /// of its new value if this process knows that value. Otherwise the key loses its copy.
     /// </summary>
-    /// <param name="transaction">The transaction.</param>
-    /// <param name="result">The transaction's result.</param>
+    /// <param name="request">The request.</param>
+    /// <param name="result">The request's result.</param>
     /// <param name="elapsed">
-    /// The time since the transaction was sent. This time is subtracted from each time to live.
+    /// The time since the request was sent. This time is subtracted from each time to live.
     /// </param>
-    public void OnWritten(Transaction transaction, in WriteResult result, TimeSpan elapsed)
+    public void OnWritten(PrimaryRequest request, in WriteResult result, TimeSpan elapsed)
     {
         if (!result.IsAcknowledged)
         {
             return;
         }
 
-        if (result.Run is { } run)
+        if (request is not Transaction transaction)
         {
-            foreach (KeyVersion newest in run.Versions.Concat(run.OtherChanges ?? []))
+            foreach (
+                KeyVersion newest in result.Pipelines!.SelectMany(static pipeline =>
+                    pipeline.Versions.Concat(pipeline.OtherChanges ?? [])
+                )
+            )
             {
                 OnChanged(new ChangedKey(newest.Key, newest.Version));
             }
+
+            return;
         }
 
         for (int i = 0; i < transaction.Operations.Length; i++)

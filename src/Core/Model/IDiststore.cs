@@ -27,11 +27,16 @@ public interface IDiststore
     ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Does all writes of a transaction or none. Returns when every in-sync master has the writes. After a
-    /// cancellation, the primary drops the transaction unless it has evaluated the transaction already. A cancelled
-    /// call also returns a result, which tells the outcome.
+    /// Does all writes of a transaction or none, or evaluates commands. Returns when every in-sync master has the
+    /// writes. After a cancellation, the primary drops the request unless it has evaluated the request already. A
+    /// cancelled call also returns a result, which tells the outcome.
     /// </summary>
-    ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default);
+    ValueTask<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken = default);
+
+    /// <summary>
+    /// Evaluates commands that cannot write, on one state of the primary. Linearizable, and delays no write.
+    /// </summary>
+    ValueTask<QueryResult> QueryAsync(CommandRequest request);
 
     /// <summary>
     /// Deletes keys by prefix, in limited batches. Keys that are written meanwhile may be deleted or stay. The
@@ -217,7 +222,7 @@ public enum WriteOutcome
 /// <param name="IsReplay">
 /// True if this is the stored outcome of an earlier request with the same idempotency key.
 /// </param>
-/// <param name="Run">The result of a run of commands, if it is acknowledged.</param>
+/// <param name="Pipelines">The results of a <see cref="CommandRequest"/>, if it is acknowledged.</param>
 /// <param name="Committed">
 /// The primary's committed position, if the primary has evaluated the write. The sender uses this position as the
 /// <see cref="IdempotencyToken.Position"/> of its next requests.
@@ -232,7 +237,7 @@ public readonly record struct WriteResult(
     [property: Id(5)] OperationResult[]? Results = null,
     [property: Id(6)] int[]? Failed = null,
     [property: Id(7)] bool IsReplay = false,
-    [property: Id(8)] RunResult? Run = null,
+    [property: Id(8)] PipelineResult[]? Pipelines = null,
     [property: Id(9)] CommittedPosition? Committed = null
 )
 {
@@ -299,10 +304,6 @@ public sealed record DeletedKeys(
 /// <param name="Limit">The maximum number of keys, 1 to <see cref="MaxLimit"/>.</param>
 /// <param name="IsStrong">True if the listing is linearizable, as in <see cref="ReadOptions"/>.</param>
 /// <param name="Fields">The fields to return.</param>
-/// <param name="Cursor">
-/// A <see cref="ListResult.NextCursor"/> instead of <paramref name="After"/>. If the cursor is 0, or the primary no
-/// longer knows the cursor, the listing starts at the first key.
-/// </param>
 /// <param name="Snapshot">
 /// A random id that all pages of a listing share, so that the pages leave out keys that are added after the first page.
 /// See <see cref="HeadScan.Snapshot"/>. Such a listing includes expired keys.
@@ -314,7 +315,6 @@ public sealed record ListQuery(
     [property: Id(2)] int Limit,
     [property: Id(3)] bool IsStrong = false,
     [property: Id(4)] ListFields Fields = ListFields.Keys,
-    [property: Id(5)] long? Cursor = null,
     [property: Id(6)] Guid? Snapshot = null
 )
 {
@@ -349,7 +349,7 @@ public enum ListFields
 /// <param name="Key">The key.</param>
 /// <param name="Version">Its version.</param>
 /// <param name="SizeBytes">The size of its value in bytes.</param>
-/// <param name="ContentType">The media type of its value.</param>
+/// <param name="Format">The format of its value.</param>
 /// <param name="ExpiresAt">When it expires, by the primary's clock.</param>
 /// <param name="Value">Its value, if requested.</param>
 [GenerateSerializer, Immutable, Alias("diststore.listedkey")]
@@ -357,7 +357,7 @@ public sealed record ListedKey(
     [property: Id(0)] string Key,
     [property: Id(1)] LogPosition Version,
     [property: Id(2)] int SizeBytes,
-    [property: Id(3)] string? ContentType,
+    [property: Id(3)] ValueFormat Format,
     [property: Id(4)] DateTimeOffset? ExpiresAt = null,
     [property: Id(5)] byte[]? Value = null
 );
@@ -374,10 +374,6 @@ public sealed record ListedKey(
 /// The number of keys that this page covers, if the query asked for <see cref="ListFields.Count"/>.
 /// </param>
 /// <param name="ValueBytes">The total size of the values of the counted keys, in bytes.</param>
-/// <param name="NextCursor">
-/// A number that stands for <paramref name="Next"/>, if the query had a cursor. Only the primary that returned this
-/// number can translate it back into the key. That primary remembers only its latest cursors.
-/// </param>
 /// <param name="Totals">The totals, if the query asked for them.</param>
 [GenerateSerializer, Immutable, Alias("diststore.listresult")]
 public sealed record ListResult(
@@ -390,7 +386,6 @@ public sealed record ListResult(
     [property: Id(6)] bool IsBusy = false,
     [property: Id(7)] long Count = 0,
     [property: Id(8)] long ValueBytes = 0,
-    [property: Id(9)] long? NextCursor = null,
     [property: Id(10)] KeyTotals? Totals = null
 )
 {

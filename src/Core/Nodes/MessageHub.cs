@@ -7,7 +7,7 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes;
 
 /// <summary>
-/// Passes each published message (Redis <c>PUBLISH</c>) to all processes that have subscribers, in the same order for
+/// Passes each published message to all processes that have subscribers, in the same order for
 /// all. Only the hub of the primary does this. Each process with subscribers registers there. The registration is
 /// called a <em>link</em>, and the process polls its link for messages. Each poll also confirms the messages of the
 /// previous reply. A process gets every message once, or the outcome <see cref="MessageOutcome.Gap"/> if its link is

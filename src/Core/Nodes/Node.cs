@@ -36,7 +36,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
 
     private const string StoppedMessage = ActiveRequests.StoppedMessage;
 
-    // After this time without a primary, the node sends its Redis clients to other nodes.
+    // After this time without a primary, the node sends the clients of Sentinel to other nodes.
     private static readonly TimeSpan MaxTimeWithoutPrimary = TimeSpan.FromSeconds(3);
 
     // The parts of the node. Use a part only on the node's scheduler, unless the part or the used member is marked as
@@ -129,7 +129,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         _fetchHandler = new FetchHandler(_roleManager, _localLookup);
         var fetcher = new PeerFetcher(_context, _fetchHandler);
         var readPath = new ReadPath(_context, _roleManager, locator, _observer, queries, fetcher);
-        _scanPath = new ScanPath(_context, locator, _observer);
+        _scanPath = new ScanPath(_context, _roleManager, locator, _observer);
         var multiGetLimiter = new ConcurrencyLimiter(MaxMultiGets, MultiGet.MaxWaiting, settings.ReplyTimeout, time);
         _snapshotPath = new SnapshotPath(_context, _roleManager, locator, _activeRequests);
         var multiGet = new MultiGet(Name, multiGetLimiter);
@@ -284,18 +284,22 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     ) => _reads.GetAsync(key, options, cancellationToken);
 
     /// <inheritdoc/>
-    public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default)
+    public ValueTask<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken = default)
     {
         var whenStopped = new WriteResult(WriteOutcome.Unavailable, Version: default, Name, StoppedMessage);
 
         // ServeAsync gets CancellationToken.None: after a cancellation the caller still waits for the result, which
         // says whether the write was done.
-        return ServeAsync(
-            () => _writes.WriteAsync(transaction, cancellationToken),
-            whenStopped,
+        return ServeAsync(() => _writes.WriteAsync(request, cancellationToken), whenStopped, CancellationToken.None);
+    }
+
+    /// <inheritdoc/>
+    public ValueTask<QueryResult> QueryAsync(CommandRequest request) =>
+        ServeAsync(
+            () => _scanPath.QueryAsync(request),
+            new QueryResult(Pipelines: null, StoppedMessage),
             CancellationToken.None
         );
-    }
 
     /// <inheritdoc/>
     public ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellationToken = default)
@@ -573,6 +577,10 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     /// <inheritdoc/>
     public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) =>
         AsPrimaryAsync<ListResult?>(primary => primary.Listings.ListAsync(query), static _ => null);
+
+    /// <inheritdoc/>
+    public Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request) =>
+        AsPrimaryAsync(primary => primary.Queries.RunAsync(request), static _ => null);
 
     /// <inheritdoc/>
     public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) =>

@@ -82,7 +82,7 @@ internal sealed class NodeInstruments
     /// <summary>Counts the reply to a write, as the primary.</summary>
     public void WriteAnswered(WriteOutcome status) => _writes?.Add(1, _nodeTag, OutcomeTagOf(status));
 
-    public void EntryExpired() => _expiredEntries?.Add(1, _nodeTag);
+    public void EntriesExpired(int entries) => _expiredEntries?.Add(entries, _nodeTag);
 
     public void EntriesEvicted(int entries) => _evictedEntries?.Add(entries, _nodeTag);
 

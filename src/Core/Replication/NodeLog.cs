@@ -61,21 +61,8 @@ internal static partial class NodeLog
     [LoggerMessage(13, LogLevel.Information, "Handing the primary role to {Other}")]
     public static partial void HandingOver(this ILogger log, MasterId other);
 
-    [LoggerMessage(62, LogLevel.Error, "Deferred work on a Redis collection has failed, and is repeated: {Error}")]
-    public static partial void DueRowFailed(this ILogger log, string error);
-
-    [LoggerMessage(69, LogLevel.Warning, "Dropped an element whose blocking pop was not confirmed: {Reason}")]
-    public static partial void ReceiptDropped(this ILogger log, string reason);
-
-    /// <summary>Logs the reply of <see cref="Model.Entries.Command.OfDueRow"/>, unless it is empty.</summary>
-    public static void DueRowReplied(this ILogger log, byte[]? reply)
-    {
-        if (reply is [byte type, .. byte[] text])
-        {
-            Action<ILogger, string> write = type == '-' ? DueRowFailed : ReceiptDropped;
-            write(log, System.Text.Encoding.UTF8.GetString(text).Trim());
-        }
-    }
+    [LoggerMessage(62, LogLevel.Error, "A deferred task has failed, and is repeated in a minute: {Error}")]
+    public static partial void TaskFailed(this ILogger log, string error);
 
     [LoggerMessage(14, LogLevel.Warning, "Stopping while still {Role}: no other node took the role over in time")]
     public static partial void StoppedWithRole(this ILogger log, NodeRole role);

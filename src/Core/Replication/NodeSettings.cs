@@ -94,12 +94,15 @@ public sealed record NodeSettings
     public TimeSpan RestartGrace { get; init; }
 
     /// <summary>
-    /// Evaluates Redis commands while this node is the primary. If null, runs of commands are refused.
+    /// Evaluates commands while this node is the primary. Only a node that gets no commands may lack it.
     /// </summary>
-    public ICommandEvaluator? Commands { get; init; }
+    public ICommandEngine? Commands { get; init; }
 
     /// <summary>Evaluates the batches with heavy commands. If null, the node's scheduler does that.</summary>
     public ICommandThread? CommandThread { get; init; }
+
+    /// <summary>Creates a thread for queries. If null, the node's scheduler evaluates them.</summary>
+    public Func<ICommandThread>? NewQueryThread { get; init; }
 
     /// <summary>The URL of the node's HTTP API, for operators.</summary>
     public string? Url { get; init; }

@@ -1,6 +1,5 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
-using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 
@@ -12,26 +11,18 @@ namespace Diststore.Core.Storage;
 /// </summary>
 public static class EntryHash
 {
-    private const int MaxStackBytes = 256;
-
     /// <summary>Hashes an entry that is not a tombstone.</summary>
     /// <param name="key">The entry's key in UTF-8.</param>
     /// <param name="entry">The entry.</param>
-    public static long Of(ReadOnlySpan<byte> key, Entry entry)
-    {
-        string mediaType = entry.ContentType ?? "";
-        int maxBytes = Encoding.UTF8.GetMaxByteCount(mediaType.Length);
-        Span<byte> buffer = maxBytes <= MaxStackBytes ? stackalloc byte[MaxStackBytes] : new byte[maxBytes];
-        int length = Encoding.UTF8.GetBytes(mediaType, buffer);
-        return Of(key, entry.Version, entry.ExpiresAt?.UtcTicks, buffer[..length], entry.Value);
-    }
+    public static long Of(ReadOnlySpan<byte> key, Entry entry) =>
+        Of(key, entry.Version, entry.ExpiresAt?.UtcTicks, entry.Format.Encode(), entry.Value);
 
-    /// <summary>Hashes the parts of a live entry. The texts are in UTF-8; a missing media type is empty.</summary>
+    /// <summary>Hashes the parts of a live entry. The key is in UTF-8, and the format is encoded.</summary>
     public static long Of(
         ReadOnlySpan<byte> key,
         LogPosition version,
         long? expiryTicks,
-        ReadOnlySpan<byte> mediaType,
+        ReadOnlySpan<byte> format,
         ReadOnlySpan<byte> value
     )
     {
@@ -41,7 +32,7 @@ public static class EntryHash
             (ulong)version.Epoch,
             (ulong)version.Sequence,
             (ulong)(expiryTicks ?? -1),
-            XxHash3.HashToUInt64(mediaType),
+            XxHash3.HashToUInt64(format),
             XxHash3.HashToUInt64(value),
         ];
         return (long)XxHash3.HashToUInt64(MemoryMarshal.AsBytes(parts));

@@ -65,9 +65,7 @@ internal sealed class FailureReportingStore(
 
     public ValueTask<Entry?> ReadAsync(string key) => ReportIfFails(inner.ReadAsync(key), onReadFailed);
 
-    public Entry? Read(string key) => ReadAndReport(() => inner.Read(key));
-
-    public HeadPage ScanHeads(HeadScan scan) => ReadAndReport(() => inner.ScanHeads(scan));
+    public IKeyReader OpenSnapshot() => new Snapshot(this, inner.OpenSnapshot());
 
     public bool TryRead(string key, out Entry? entry)
     {
@@ -105,8 +103,8 @@ internal sealed class FailureReportingStore(
     public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows) =>
         ReportIfFails(inner.ReadChangeIndexAsync(since, maxRows), onReadFailed);
 
-    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit) =>
-        ReportIfFails(inner.ReadExpiredAsync(now, limit), onReadFailed);
+    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit, TaskKind kind) =>
+        ReportIfFails(inner.ReadExpiredAsync(now, limit, kind), onReadFailed);
 
     public ValueTask<ScrubResult?> ScrubAsync(bool restart) => ReportIfFails(inner.ScrubAsync(restart), onReadFailed);
 
@@ -168,5 +166,16 @@ internal sealed class FailureReportingStore(
             failed(exception);
             throw;
         }
+    }
+
+    private sealed class Snapshot(FailureReportingStore store, IKeyReader inner) : IKeyReader
+    {
+        public KeyCounts KeyCounts => store.ReadAndReport(() => inner.KeyCounts);
+
+        public KeyState Read(string key, bool needsValue) => store.ReadAndReport(() => inner.Read(key, needsValue));
+
+        public HeadPage ScanHeads(HeadScan scan) => store.ReadAndReport(() => inner.ScanHeads(scan));
+
+        public void Dispose() => inner.Dispose();
     }
 }

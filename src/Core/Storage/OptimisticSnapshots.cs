@@ -23,7 +23,7 @@ internal static class OptimisticSnapshots
         var entries = new Entry?[keys.Length];
         for (int i = 0; i < entries.Length; i++)
         {
-            if (!store.TryRead(keys[i], out entries[i]))
+            if (!store.TryRead(keys[i], out entries[i]) || !store.IsUnchanged(entries[i]?.Version, appliedAtStart))
             {
                 return null;
             }
@@ -35,7 +35,7 @@ internal static class OptimisticSnapshots
             }
         }
 
-        return IsOneState(store, entries, appliedAtStart) ? entries : null;
+        return entries;
     }
 
     /// <summary>
@@ -54,7 +54,7 @@ internal static class OptimisticSnapshots
 
         long appliedAtStart = store.State.Applied.Sequence;
         ManyEntries read = await store.ReadManyAsync(keys, maxBytes);
-        if (!IsOneState(store, read.Entries, appliedAtStart))
+        if (!read.Entries.All(entry => store.IsUnchanged(entry?.Version, appliedAtStart)))
         {
             read = await store.ReadSnapshotAsync(keys, maxBytes);
         }
@@ -62,19 +62,13 @@ internal static class OptimisticSnapshots
         return read.Entries;
     }
 
-    // The entries are from one state if none is newer than the position that was applied when the read began.
-    private static bool IsOneState(IStore store, IReadOnlyList<Entry?> entries, long appliedAtStart)
-    {
-        for (int i = 0; i < entries.Count; i++)
-        {
-            if (entries[i]?.Version.Sequence > appliedAtStart)
-            {
-                return false;
-            }
-        }
-
-        // A key without an entry may have been deleted after the read began, and its tombstone may already be removed.
-        // But that removal would have raised CompactedThrough.
-        return store.State.CompactedThrough <= appliedAtStart;
-    }
+    /// <summary>
+    /// Returns whether a key that was just read still had the same version when an earlier sequence was applied.
+    /// </summary>
+    /// <param name="store">The store.</param>
+    /// <param name="version">The version that was read; null if the key has no entry.</param>
+    /// <param name="applied">The applied sequence from before the read.</param>
+    public static bool IsUnchanged(this IStore store, LogPosition? version, long applied) =>
+        // The key may have been deleted since, and its tombstone removed. But that would have raised CompactedThrough.
+        (version?.Sequence ?? store.State.CompactedThrough) <= applied;
 }

@@ -51,7 +51,7 @@ public static class DiststoreGrainsExtensions
             settings.Name
         ));
         services.AddSingleton<ITransport, GrainTransport>();
-        services.AddSingleton(new GatewayRequests(maxValueBytes));
+        services.AddSingleton(new GatewayRequests(maxValueBytes, settings.Commands));
         services.AddSingleton<ClusterMonitor>();
         services.AddSingleton<IClusterStats>(static provider => new SharedStats(
             provider.GetRequiredService<ClusterMonitor>(),

@@ -1,7 +1,8 @@
 using System.Net.Sockets;
+using Diststore.Core.Model.Entries;
+using Diststore.Redis.Commands;
 using Diststore.Server.Connections;
-using Diststore.Server.Redis.Blocking;
-using Diststore.Server.Redis.Sessions;
+using Diststore.Server.Redis.Cluster;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 
@@ -99,7 +100,7 @@ internal sealed class Acknowledgements(
         long began = time.GetTimestamp();
         bool wasPaused = false;
         bool? hasArrived = sending.IsCompletedSuccessfully ? null : false;
-        while (hasArrived is null && time.GetElapsedTime(began) < Receipts.Lifetime)
+        while (hasArrived is null && time.GetElapsedTime(began) < UnackedPops.Lifetime)
         {
             long delayedAt = time.GetTimestamp();
             await Task.Delay(CheckPeriod, time);

@@ -1,11 +1,13 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using System.Net;
+using Diststore.Core.Model.Entries;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
 using Diststore.Server.Access;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
-using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Protocol;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
@@ -339,7 +341,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     // Parses the input and passes the commands to the session, until Session.WaitingBytes reaches maxWaitingBytes.
     // Returns true if all input was consumed. If the session is closing, the input is dropped.
-    private bool Receive(ReadResult read, int maxWaitingBytes = Pipeline.MaxBytes)
+    private bool Receive(ReadResult read, int maxWaitingBytes = CommandQueue.MaxBytes)
     {
         _receivedAt = Time.GetTimestamp();
         while (true)
@@ -518,7 +520,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private bool TryPostponeReplies()
     {
         int replyBytes = _session.Replies.Length;
-        if (_sending.IsCompleted || !_reader.IsAuthenticated || replyBytes >= Pipeline.MaxBytes)
+        if (_sending.IsCompleted || !_reader.IsAuthenticated || replyBytes >= CommandQueue.MaxBytes)
         {
             return false;
         }
@@ -596,10 +598,11 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
     }
 
-    // Adds at most Pipeline.MaxBytes, so that other connections get their turn. Returns false if the memory is full.
+    // Adds at most CommandQueue.MaxBytes, so that other connections get their turn. Returns false if the memory is
+    // full.
     private bool TryAddToBacklog(ReadResult read)
     {
-        int maxWaitingBytes = Math.Min(_session.WaitingBytes + Pipeline.MaxBytes, MaxBacklogBytes);
+        int maxWaitingBytes = Math.Min(_session.WaitingBytes + CommandQueue.MaxBytes, MaxBacklogBytes);
         return Receive(read, maxWaitingBytes) || TryReserveNextCommand(MaxBacklogBytes);
     }
 

@@ -3,13 +3,16 @@ using System.IO.Pipelines;
 using System.Net;
 using System.Net.Security;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
 using Diststore.Server.Access;
 using Diststore.Server.Connections;
 using Diststore.Server.Connections.Tls;
 using Diststore.Server.Limits;
-using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Protocol;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.Handlers;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Builder;
@@ -178,7 +181,7 @@ internal sealed class RedisInstruments
     private static readonly string[] Outcomes = ["ok", "error"];
 
     // For each command, a count for each of the Outcomes. Interlocked.
-    private readonly Dictionary<string, long[]> _counts = CommandTable.All.ToDictionary(
+    private readonly Dictionary<string, long[]> _counts = SessionCommands.Table.All.ToDictionary(
         static command => command.Name,
         static _ => new long[Outcomes.Length]
     );

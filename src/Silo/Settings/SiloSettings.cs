@@ -2,10 +2,12 @@ using System.Globalization;
 using System.Net;
 using System.Text;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Nodes;
+using Diststore.Core.Paxos;
 using Diststore.Core.Replication;
+using Diststore.Redis;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
-using Diststore.Server.Redis.Commands;
 using Diststore.Server.Settings;
 using Diststore.Silo.Settings.Sections;
 using Diststore.Silo.Voters;
@@ -132,8 +134,9 @@ internal sealed record SiloSettings : CommonSettings
             Warnings = () => CurrentWarnings,
             Version = ProductVersion.Text,
             RequiresToken = HasTokens,
-            Commands = new CommandEvaluator(),
+            Commands = new CommandEngine(),
             CommandThread = new CommandThread(TimeProvider.System, onStuck: Environment.FailFast),
+            NewQueryThread = static () => new CommandThread(TimeProvider.System),
             ClusterKeys = [.. ClusterKeys.Select(static key => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(key))],
             DataMaxBytes = Data.MaxBytes.Bytes,
             CacheGroups = CacheGroups,

@@ -74,6 +74,9 @@ internal sealed class Snapshot(nint db) : IDisposable
 {
     public nint Handle { get; } = Native.rocksdb_create_snapshot(db);
 
+    /// <summary>The <see cref="RocksDb.Sequence"/> of the last write in the snapshot.</summary>
+    public long Sequence => Native.rocksdb_snapshot_get_sequence_number(Handle);
+
     public void Dispose() => Native.rocksdb_release_snapshot(db, Handle);
 }
 

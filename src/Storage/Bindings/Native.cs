@@ -72,6 +72,9 @@ internal static unsafe partial class Native
     public static partial void rocksdb_release_snapshot(nint db, nint snapshot);
 
     [LibraryImport(Library)]
+    public static partial long rocksdb_snapshot_get_sequence_number(nint snapshot);
+
+    [LibraryImport(Library)]
     public static partial nint rocksdb_get_pinned_cf(
         nint db,
         nint readOptions,
@@ -165,6 +168,9 @@ internal static unsafe partial class Native
 
     [LibraryImport(Library)]
     public static partial void rocksdb_readoptions_set_snapshot(nint options, nint snapshot);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_readoptions_set_iterate_upper_bound(nint options, byte* key, nuint length);
 
     [LibraryImport(Library)]
     public static partial nint rocksdb_writeoptions_create();

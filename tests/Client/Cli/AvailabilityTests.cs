@@ -73,8 +73,6 @@ public sealed class AvailabilityTests
         (Healthy with { InSync = [A], Primary = PrimaryProblems.TooFewInSync }, WriteRefusal.TooFewInSync, ["a"]),
         (With(PrimaryProblems.Stalled), WriteRefusal.Stalled, ["a", "b"]),
         (With(PrimaryProblems.QuotaReached), WriteRefusal.QuotaReached, ["a", "b"]),
-        (With(PrimaryProblems.RedisQuotaReached), WriteRefusal.RedisQuotaReached, ["a", "b"]),
-        (With(PrimaryProblems.RedisQuotaReached | PrimaryProblems.QuotaReached), WriteRefusal.QuotaReached, ["a", "b"]),
         (With(PrimaryProblems.IdempotencyFull), WriteRefusal.IdempotencyFull, ["a", "b"]),
         (With(PrimaryProblems.Changing), WriteRefusal.PrimaryChanging, ["a", "b"]),
     ];

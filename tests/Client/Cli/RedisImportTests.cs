@@ -257,11 +257,33 @@ public sealed partial class RedisImportTests
 
         CliRun run = await ImportAsync(redis.Port, node.RedisPort);
 
-        AssertRun(run, ExitCode.Refused, "", "needs at least 2.10 MB, but the target has room for 900 kB");
+        AssertRun(run, ExitCode.Refused, "", "needs at least 2.10 MB, but the target has room for 1.00 MB");
         AssertRun(run, ExitCode.Refused, "", "the source has functions");
         CliRun forced = await ImportAsync(redis.Port, node.RedisPort, "--force");
         AssertRun(forced, ExitCode.Refused, "", "refused RPUSH: OOM");
         AssertRun(forced, ExitCode.Refused, "", "Repeat the command with --replace");
+    }
+
+    [Fact]
+    public async Task A_pattern_limits_the_import_on_both_sides()
+    {
+        await using DiststoreTestNode source = await DiststoreTestNode.StartWithRedisAsync();
+        await using DiststoreTestNode target = await DiststoreTestNode.StartWithRedisAsync();
+        await SendAsync(source.RedisPort, $"RPUSH jobs {Numbers(3000)}", "HSET job:1 a b", "SET shared old");
+        await SendAsync(target.RedisPort, "SET shared new", "SET own 1");
+        Task<CliRun> MatchAsync(params string[] options) =>
+            ImportAsync(source.RedisPort, target.RedisPort, ["--match", .. options]);
+
+        AssertRun(await MatchAsync("job*"), ExitCode.Success, "2\t0\t0\n");
+        await SendAsync(target.RedisPort, "LPOP jobs", "HSET job:2 a b");
+        AssertRun(await MatchAsync("job*"), ExitCode.Refused, "", "is not empty");
+        AssertRun(await MatchAsync("own", "--replace"), ExitCode.Refused, "", "is empty");
+        AssertRun(await MatchAsync("job*", "--replace"), ExitCode.Success, "2\t0\t0\n");
+
+        Assert.Equal(
+            [":3000", "[job:1]", "[new 1]"],
+            await SendAsync(target.RedisPort, "LLEN jobs", "KEYS job:*", "MGET shared own")
+        );
     }
 
     [SkippableFact]

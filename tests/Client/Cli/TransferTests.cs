@@ -88,14 +88,14 @@ public sealed class TransferTests : IAsyncLifetime
             );
 
     [Fact]
-    public async Task A_paged_key_is_neither_read_nor_exported_nor_imported()
+    public async Task A_paged_key_is_neither_read_nor_imported()
     {
-        string root = PagedValues.MediaTypeOf("list", length: 9000, treeId: "1.2.1");
-        _from.Store.Change(new Entry("jobs", Value: [], root, new LogPosition(1, 1)));
+        const string Root = "application/vnd.diststore.list; length=9000; tree=1.2.1";
+        _from.Store.Change(
+            new Entry("jobs", Value: [], new ValueFormat(2, null, "1.2.1", 9000), new LogPosition(1, 1))
+        );
         string[][] reads =
         [
-            ["export", Export],
-            ["export"],
             ["get", "jobs"],
             ["watch", "--since", "0", "--once", "--values"],
         ];
@@ -106,12 +106,28 @@ public sealed class TransferTests : IAsyncLifetime
             Assert.Contains("the key 'jobs' is a Redis collection", run.Error, StringComparison.Ordinal);
         }
 
-        Assert.False(File.Exists(Export));
         Assert.Equal("jobs\n", (await CliRun.OfAsync(_from, "keys")).Output);
 
-        byte[] line = Encoding.UTF8.GetBytes($$"""{"key":"jobs","contentType":"{{root}}","text":""}""");
+        byte[] line = Encoding.UTF8.GetBytes($$"""{"key":"jobs","contentType":"{{Root}}","text":""}""");
         Assert.Equal(5, (await CliRun.WithInputAsync(_to, line, "import")).Code);
         Assert.Empty(_to.Store.Replicated);
+    }
+
+    [Fact]
+    public async Task An_export_names_the_collections_that_it_skips_and_has_all_other_keys()
+    {
+        _from.Store.Change(new Entry("inline", [0], new ValueFormat(1, null, Length: 1), new LogPosition(1, 1)));
+        _from.Store.Change(new Entry("paged", [], new ValueFormat(2, null, "1.2.1", 9000), new LogPosition(1, 2)));
+        _from.Store.Change(new Entry("plain", [1], "application/vnd.diststore.settings", new LogPosition(1, 3)));
+
+        CliRun toFile = await CliRun.OfAsync(_from, "export", Export);
+        CliRun toOutput = await CliRun.OfAsync(_from, "export");
+
+        Assert.Equal((5, 5), (toFile.Code, toOutput.Code));
+        Assert.All([toFile, toOutput], static run => Assert.Matches("'inline'.*\n.*'paged'", run.Error));
+        Assert.Equal(toOutput.Output, await File.ReadAllTextAsync(Export));
+        Assert.Equal(0, (await CliRun.OfAsync(_to, "import", Export)).Code);
+        Assert.Equal(["plain"], _to.Store.Replicated.Keys);
     }
 
     [Fact]
@@ -300,7 +316,7 @@ public sealed class TransferTests : IAsyncLifetime
                 (
                     entry.Key,
                     Convert.ToHexString(entry.Value!),
-                    entry.ContentType ?? "application/octet-stream",
+                    entry.Format.ContentType ?? "application/octet-stream",
                     entry.ExpiresAt
                 )
             );

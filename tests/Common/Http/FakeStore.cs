@@ -161,11 +161,14 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             );
     }
 
+    public ValueTask<QueryResult> QueryAsync(CommandRequest request) => throw new NotSupportedException();
+
     public async ValueTask<WriteResult> WriteAsync(
-        Transaction transaction,
+        PrimaryRequest request,
         CancellationToken cancellationToken = default
     )
     {
+        var transaction = (Transaction)request;
         await Task.Yield();
         Assert.All(transaction.Operations, static operation => Assert.Null(KeyRules.FindError(operation.Key)));
         AskedTransaction = transaction;
@@ -186,7 +189,11 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
                     : default;
             }
 
-            var builder = new BatchBuilder(newest, new LogPosition(1, _sequence), 1, DateTimeOffset.UnixEpoch, default);
+            var keys = new KeySpace(newest, DateTimeOffset.UnixEpoch, TimeProvider.System, new Random(0))
+            {
+                FirstPosition = new LogPosition(1, _sequence + 1),
+            };
+            var builder = new BatchBuilder(keys, new LogPosition(1, _sequence), usage: default);
             pending.Evaluation = builder.Evaluate(pending);
             foreach (Entry entry in builder.ToBatch()?.Entries ?? [])
             {
@@ -334,7 +341,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
                     entry.Key,
                     entry.Version,
                     entry.Value!.Length,
-                    entry.ContentType,
+                    entry.Format,
                     entry.ExpiresAt,
                     query.Fields == ListFields.Values ? entry.Value : null
                 )),

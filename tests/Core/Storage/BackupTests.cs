@@ -109,7 +109,7 @@ public sealed class BackupTests : IDisposable
         await using RocksStore store = _folder.Open();
         await store.WriteAsync(
             (InternalKeys.PagesOf("1") + "0/0", new string('p', 4000)),
-            (InternalKeys.DueRow("2"), ""),
+            (InternalKeys.OfTask(TaskKind.DropTree, "2"), ""),
             (InternalKeys.ScriptPrefix + "a", "return 1"),
             ("list", "")
         );

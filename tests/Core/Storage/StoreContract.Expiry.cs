@@ -6,7 +6,7 @@ using Diststore.Core.Storage;
 
 namespace Diststore.Core.Tests.Storage;
 
-/// <content>Expiry and the size of live entries.</content>
+/// <summary><content>Expiry and the size of live entries.</content></summary>
 public abstract partial class StoreContract
 {
     private static readonly DateTimeOffset Noon = new(2030, 1, 1, 12, 0, 0, TimeSpan.Zero);
@@ -130,7 +130,7 @@ public abstract partial class StoreContract
     [Fact]
     public async Task Times_outlive_a_restart_with_the_entry()
     {
-        await ApplyAsync(Mortal("a", 1) with { ContentType = null }, Mortal("b", 2));
+        await ApplyAsync(Mortal("a", 1) with { Format = default }, Mortal("b", 2));
         Entry before = (await Store.ReadAsync("a"))!;
 
         Store = await ReopenTrackedAsync(Store);

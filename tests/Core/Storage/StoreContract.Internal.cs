@@ -8,7 +8,7 @@ using Diststore.Core.Storage;
 
 namespace Diststore.Core.Tests.Storage;
 
-/// <content>Internal rows.</content>
+/// <summary><content>Internal rows.</content></summary>
 public abstract partial class StoreContract
 {
     // More than one step can remove.
@@ -62,7 +62,7 @@ public abstract partial class StoreContract
     public async Task Pages_are_in_the_digest_and_the_quota_but_are_no_keys()
     {
         string page = InternalKeys.PagesOf("1.1.1") + "0/0";
-        string[] others = [InternalKeys.DueRow("1.1.1"), InternalKeys.ScriptPrefix + "a"];
+        string[] others = [InternalKeys.OfTask(TaskKind.DropTree, "1.1.1"), InternalKeys.ScriptPrefix + "a"];
         Batch batch = await WriteAsync(
             Store,
             1,
@@ -95,41 +95,123 @@ public abstract partial class StoreContract
         await WriteAsync(Store, 1, Put(InternalKeys.PagesOf("1.1.10") + "a", ""));
         Store = await ReopenTrackedAsync(Store);
 
-        Assert.Equal(text, Text(Store.Read(tree + "a")));
-        Assert.True(Store.Read(tree + "b")!.IsTombstone);
-        Assert.Null(Store.Read(tree + "d"));
-        HeadPage first = Store.ScanHeads(new HeadScan(tree, After: null, MaxKeys: 1, int.MaxValue));
-        HeadPage rest = Store.ScanHeads(new HeadScan(tree, first.Next, MaxKeys: 9, int.MaxValue));
+        using IKeyReader reader = Store.OpenSnapshot();
+        Assert.Equal(Encoding.UTF8.GetBytes(text), reader.Read(tree + "a", needsValue: true).Value);
+        Assert.True(reader.Read(tree + "b", needsValue: true).Head!.IsTombstone);
+        Assert.Null(reader.Read(tree + "d", needsValue: true).Head);
+        HeadPage first = reader.ScanHeads(new HeadScan(tree, After: null, MaxKeys: 1, int.MaxValue));
+        HeadPage rest = reader.ScanHeads(new HeadScan(tree, first.Next, MaxKeys: 9, int.MaxValue));
         Assert.Equal([tree + "a", tree + "c"], first.Heads.Concat(rest.Heads).Select(static head => head.Key));
         Assert.Null(rest.Next);
 
         // The first read has filled the caches.
         await WriteAsync(Store, 1, Put(tree + "a", text + "y"));
-        Assert.Equal(text + "y", Text(Store.Read(tree + "a")));
+        using IKeyReader later = Store.OpenSnapshot();
+        Assert.Equal(Encoding.UTF8.GetBytes(text + "y"), later.Read(tree + "a", needsValue: true).Value);
+    }
+
+    [Theory]
+    [InlineData(10)]
+    [InlineData(100_000)]
+    public async Task A_snapshot_does_not_see_later_writes(int valueBytes)
+    {
+        string text = new('x', valueBytes);
+        await WriteAsync(Store, 1, Put("changed", text), Put("deleted", text), Put("same", text), Delete("back"));
+        using IKeyReader reader = Store.OpenSnapshot();
+
+        await WriteAsync(Store, 1, Put("changed", text + "y"), Delete("deleted"), Put("back", ""), Put("new", ""));
+        await Store.ReadAsync("changed"); // fills the caches
+
+        string[] keys = ["changed", "deleted", "same"];
+        Assert.Equal(
+            keys,
+            reader.ScanHeads(new HeadScan("", null, 9, int.MaxValue)).Heads.Select(static header => header.Key)
+        );
+        Assert.Equal((3, 4), (reader.KeyCounts.KeysOf(0), Store.State.KeyCounts.KeysOf(0)));
+        AssertReads();
+        await Store.CollectTombstonesAsync(DateTimeOffset.MaxValue, keepFrom: long.MaxValue);
+        Assert.Null(await Store.ReadAsync("deleted"));
+        AssertReads();
+
+        void AssertReads()
+        {
+            Assert.All(keys, key => Assert.Equal(valueBytes, reader.Read(key, needsValue: false).Live?.ValueBytes));
+            Assert.All(keys, key => Assert.Equal(valueBytes, reader.Read(key, needsValue: true).Value?.Length));
+            Assert.All(["back", "new"], key => Assert.Null(reader.Read(key, needsValue: true).Live));
+        }
     }
 
     [Fact]
-    public async Task Pages_of_any_length_and_due_rows_outlive_a_purge()
+    public async Task The_format_of_a_value_is_kept_in_the_log_and_in_the_entries()
+    {
+        ValueFormat[] formats =
+        [
+            default,
+            "",
+            "text/plain",
+            new(Type: 1, ContentType: null, Length: 3),
+            new(Type: 5, ContentType: null, "1.a.1", long.MaxValue),
+        ];
+        Batch batch = Ordered([
+            .. formats.Select(
+                static (format, i) => Local($"{i}", new string('x', i * 20_000)) with { Format = format }
+            ),
+        ]);
+        await Store.AppendAsync(1, batch);
+        Store = await ReopenTrackedAsync(Store);
+        await Store.ApplyAsync(batch.Last);
+
+        HeadPage page = await Store.ScanHeadsAsync(new HeadScan("", null, 9, int.MaxValue));
+        Assert.Equal(formats, page.Heads.Select(static header => header.Format));
+        Assert.Equal(formats, (await ContentAsync(Store)).Select(static entry => entry.Format));
+        Assert.Null((await ScrubAsync(Store)).Difference);
+    }
+
+    [Fact]
+    public async Task Expiring_keys_and_each_kind_of_task_have_their_own_index()
+    {
+        TaskKind[] kinds = Enum.GetValues<TaskKind>();
+        await Assert.AllAsync(kinds, async kind => Assert.Empty(await DueAsync(kind)));
+        foreach (TaskKind kind in kinds)
+        {
+            await ApplyAsync(Mortal(KeyOf(kind, "a"), 0), Mortal(KeyOf(kind, "b"), -1), Mortal(KeyOf(kind, "c"), 1));
+        }
+
+        foreach (TaskKind kind in kinds)
+        {
+            Assert.Equal([KeyOf(kind, "b"), KeyOf(kind, "a")], await DueAsync(kind));
+            await ApplyAsync(Mortal(KeyOf(kind, "b"), 5), Mortal(KeyOf(kind, "c"), -5));
+            Assert.Equal([KeyOf(kind, "c"), KeyOf(kind, "a")], await DueAsync(kind));
+        }
+
+        static string KeyOf(TaskKind kind, string id) => kind == TaskKind.None ? id : InternalKeys.OfTask(kind, id);
+
+        async Task<IEnumerable<string>> DueAsync(TaskKind kind) =>
+            (await Store.ReadExpiredAsync(Noon, 9, kind)).Select(static header => header.Key);
+    }
+
+    [Fact]
+    public async Task Pages_of_any_length_and_tasks_outlive_a_purge()
     {
         string[] pages =
         [
             .. Enumerable.Range(0, 70).Select(static i => InternalKeys.PagesOf("1") + new string('a', i)),
         ];
-        string dueRow = InternalKeys.DueRow("1");
+        string task = InternalKeys.OfTask(TaskKind.DropTree, "1");
         await WriteAsync(Store, 1, [.. pages.Select(static page => Put(page, "1")), Memory(1), ShortMemory(1)]);
-        await ApplyAsync(Mortal(dueRow, seconds: 0));
+        await ApplyAsync(Mortal(task, seconds: 0));
         await WriteAsync(Store, 1, VoidUpto(73), Put(InternalKeys.ShortIdempotencyExpiredThrough, "73"));
         while (await Store.PurgeIdempotencyRecordsAsync()) { }
 
         Assert.Equal((0, 0), (Store.State.Idempotency.Count, Store.State.ShortIdempotency.Count));
-        Assert.All(pages, page => Assert.NotNull(Store.Read(page)));
+        await Assert.AllAsync(pages, async page => Assert.NotNull(await Store.ReadAsync(page)));
 
-        // A due row is found again until it is deleted, also if it was rewritten with the same time.
-        Assert.Equal(dueRow, Assert.Single(await Store.ReadExpiredAsync(Noon, 9)).Key);
-        await ApplyAsync(Mortal(dueRow, seconds: 0));
-        Assert.Equal(dueRow, Assert.Single(await Store.ReadExpiredAsync(Noon, 9)).Key);
-        await WriteAsync(Store, 1, Delete(dueRow));
-        Assert.Empty(await Store.ReadExpiredAsync(Noon, 9));
+        // A task is found again until it is deleted, also if it was rewritten with the same time.
+        Assert.Equal(task, Assert.Single(await Store.ReadExpiredAsync(Noon, 9, TaskKind.DropTree)).Key);
+        await ApplyAsync(Mortal(task, seconds: 0));
+        Assert.Equal(task, Assert.Single(await Store.ReadExpiredAsync(Noon, 9, TaskKind.DropTree)).Key);
+        await WriteAsync(Store, 1, Delete(task));
+        Assert.Empty(await Store.ReadExpiredAsync(Noon, 9, TaskKind.DropTree));
     }
 
     [Fact]
@@ -145,7 +227,7 @@ public abstract partial class StoreContract
         await Store.ApplyAsync(batch.Last);
 
         Assert.Equal(batch.Last, Store.State.Applied);
-        Assert.Equal(batch.Entries[^2], Store.Read($"{tree}{Pages - 1}"));
+        Assert.Equal(batch.Entries[^2], await Store.ReadAsync($"{tree}{Pages - 1}"));
         Assert.Null((await ScrubAsync(Store)).Difference);
     }
 

@@ -132,8 +132,7 @@ start_redis() {
   "${hub[@]}" redis-server --bind "${address[hub]}" --protected-mode no --save '' --dir "$work" >"$work/redis.log" &
   until_ok 30 "Redis answers" "${hub[@]}" redis-cli -h "${address[hub]}" set greeting hello
   on a bash -lc 'diststore delete greeting'
-  sed -i 's|^    "Data":|    "Redis": { "Port": 6379 },\n&|' "$work/a/etc/diststore/diststore.json"
-  on a service diststored restart
+  open_redis_port
 }
 
 # stop_redis: leaves node a with the settings and the entry of the first page.
@@ -143,7 +142,18 @@ stop_redis() {
   on a bash -lc 'diststore put greeting hello'
 }
 
-# keep_store: node a sets its store aside, as if the other nodes had lost its writes, and the cluster loses a key.
+# add_collection: node a gets a Redis port, and a list that needs pages.
+add_collection() {
+  open_redis_port
+  redis_on_a rpush jobs:mail "$(seq -s ' ' 3000)"
+}
+open_redis_port() {
+  sed -i 's|^    "Data":|    "Redis": { "Port": 6379 },\n&|' "$work/a/etc/diststore/diststore.json"
+  on a service diststored restart
+}
+redis_on_a() { on a bash -lc "REDISCLI_AUTH=\$(cat \$DISTSTORE_TOKEN_FILE) redis-cli -e -h ${address[a]} $*"; }
+
+# keep_store: node a sets its store aside, as if the other nodes had lost its writes, and the cluster loses two keys.
 keep_store() {
   local store=01234567-89ab-cdef-0123-456789abcdef marker=/var/lib/diststore/diststore.keep-2027-01-02T03-04-05Z
   on a bash -lc 'diststore put order-17 paid'
@@ -153,7 +163,7 @@ keep_store() {
     "keys":2,"bytes":0},"hasLocalEntries":true}' "$store" "$store" >"$work/a$marker"
   on a chown --reference=/var/lib/diststore "$marker"
   on a service diststored start
-  on a bash -lc 'diststore delete order-17'
+  on a bash -lc 'diststore delete order-17 && diststore delete jobs:mail'
 }
 
 # settle_masters: makes a the primary and b the secondary again, as the next page shows them.
@@ -189,8 +199,11 @@ for step in "$steps"/*; do
       grow) stop_redis ;;
       replace-a-dead-machine) lose b ;;
       rotate-secrets) add_certificate ;;
+      back-up-and-restore) add_collection ;;
       lost-writes) keep_store ;;
       upgrade)
+        [[ $(redis_on_a lindex jobs:mail 2999) == 3000 ]] || fail "the list was not recovered"
+        sed -i '/"Redis":/d' "$work/a/etc/diststore/diststore.json"
         settle_masters
         rm "$work"/[abc]/{tmp/diststore_*.deb,usr/sbin/policy-rc.d}
         cp "$work"/diststore_0.4.0_*.deb "$work/a/tmp"

@@ -24,6 +24,8 @@ public sealed class EntryCodecTests : IDisposable
         ImmutableArray<Entry> entries =
         [
             new("k", [1, 2, 3], null, new LogPosition(1, 2)),
+            new("inline", [1], new ValueFormat(1, null, Length: 3), new LogPosition(1, 2)),
+            new("paged", [], new ValueFormat(2, null, "1.2.3", long.MaxValue), new LogPosition(1, 2), at),
             new("", [], "", new LogPosition(0, 0)),
             new(
                 "ä/\u20ac \U0001F600",

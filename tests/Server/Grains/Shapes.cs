@@ -3,6 +3,8 @@ using Diststore.Contracts;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes.Discovery;
 using Diststore.Grains;
+using Diststore.Redis;
+using Diststore.Redis.Types;
 using Diststore.Storage;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Serialization;
@@ -18,6 +20,7 @@ internal static class Shapes
     private static readonly Assembly[] Assemblies =
     [
         typeof(Entry).Assembly,
+        typeof(CommandEngine).Assembly,
         typeof(INodeGrain).Assembly,
         typeof(NodeGrain).Assembly,
     ];
@@ -96,6 +99,12 @@ internal static class Shapes
         yield return $"format of an entry: {Convert.ToHexString(services.GetRequiredService<Serializer<Entry>>().SerializeToArray(entry))}";
         yield return $"format of a deleted entry: {Convert.ToHexString(
             services.GetRequiredService<Serializer<Entry>>().SerializeToArray(new Entry("k", null, null, new LogPosition(3, 4))))}";
+        Entry collection = entry with
+        {
+            Format = new ValueFormat(Type: 2, ContentType: null, Tree: "1.2.3", Length: 5),
+        };
+        byte[] bytes = services.GetRequiredService<Serializer<Entry>>().SerializeToArray(collection);
+        yield return $"format of a collection's entry: {Convert.ToHexString(bytes)}";
         yield return $"format of datagrams: {DatagramCodec.Format}";
         yield return $"format of stores: {MetaRows.Format}";
         yield return $"format of backups: {BackupFile.Format}";
@@ -116,7 +125,7 @@ internal static class Shapes
             { IsArray: true } => $"{Name(type.GetElementType()!)}[]",
             { IsGenericType: true, IsGenericTypeDefinition: false } =>
                 $"{type.Namespace}.{type.Name.Split('`')[0]}<{string.Join(", ", type.GetGenericArguments().Select(Name))}>",
-            _ => type.GetCustomAttribute<AliasAttribute>()?.Alias ?? type.FullName!,
+            _ => type.GetCustomAttribute<AliasAttribute>(inherit: false)?.Alias ?? type.FullName!,
         };
 
     private sealed record Member(Type Of, uint Id, Type Type);

@@ -1,5 +1,7 @@
+using System.Text;
 using System.Text.Json;
 using Diststore.Core.Model.Entries;
+using Diststore.Redis.Types;
 using Diststore.Server.Formats;
 using Diststore.Tests.Common.Http;
 
@@ -18,8 +20,7 @@ public sealed class CollectionTests
     [InlineData("hash", Hash, "application/json;q=0", "hash", Hash)]
     [InlineData("hash", Hash, "application/json", "hash+json", "{\"a\":\"\\u003C\\u0022\"}")]
     [InlineData("list", List, "application/json", "list+json", "[\"a\",\"\\u003C\\u0022\"]")]
-    [InlineData("hash", "\0\0\0\u0009a", "application/json", "hash", "\0\0\0\u0009a")]
-    public async Task The_bytes_are_returned_unless_JSON_is_accepted_and_possible(
+    public async Task The_bytes_are_returned_unless_JSON_is_accepted(
         string kind,
         string value,
         string accept,
@@ -28,7 +29,8 @@ public sealed class CollectionTests
     )
     {
         await using TestServer server = await TestServer.StartAsync();
-        await server.SendAsync("PUT", "/v1/kv/k", $"Content-Type: application/vnd.diststore.{kind}\r\n", value);
+        var format = new ValueFormat((byte)Enum.Parse<ValueKind>(kind, ignoreCase: true), ContentType: null);
+        server.Store.Change(new Entry("k", Encoding.ASCII.GetBytes(value), format, new LogPosition(1, 1)));
 
         Answer answer = await server.SendAsync("GET", "/v1/kv/k", $"Accept: {accept}\r\n");
 
@@ -50,6 +52,11 @@ public sealed class CollectionTests
 
     [Theory]
     [InlineData("PUT", "/v1/kv/k", Root, "")]
+    [InlineData("PUT", "/v1/kv/k", "application/vnd.diststore.hash", Hash)]
+    [InlineData("PUT", "/v1/kv/k", "application/vnd.diststore.list", Hash)]
+    [InlineData("PUT", "/v1/kv/k", "application/vnd.diststore.set", Hash)]
+    [InlineData("PUT", "/v1/kv/k", "application/vnd.diststore.zset; a=b", Hash)]
+    [InlineData("PUT", "/v1/kv/k", "Application/Vnd.Diststore.Stream", Hash)]
     [InlineData("POST", "/k", Root, "")]
     [InlineData("POST", "/local/k", Root, "")]
     [InlineData(
@@ -65,7 +72,7 @@ public sealed class CollectionTests
         "--b\r\nContent-Disposition: form-data; name=key\r\n\r\nk\r\n"
             + $"--b\r\nContent-Disposition: form-data; name=value\r\nContent-Type: {Root}\r\n\r\nv\r\n--b--\r\n"
     )]
-    public async Task No_client_can_write_a_root(string method, string target, string type, string body)
+    public async Task No_client_can_write_a_collection(string method, string target, string type, string body)
     {
         await using TestServer server = await TestServer.StartAsync();
 
@@ -116,16 +123,16 @@ public sealed class CollectionTests
     }
 
     [Theory]
-    [InlineData("HEAD", "", 200, Root)]
-    [InlineData("PATCH", "?ttl=60", 204, Root)]
+    [InlineData("HEAD", "", 200, "1.2.1")]
+    [InlineData("PATCH", "?ttl=60", 204, "1.2.1")]
     [InlineData("PUT", "", 204, null)]
     [InlineData("DELETE", "", 204, null)]
-    public async Task Requests_without_the_value_work(string method, string query, int status, string? typeAfter)
+    public async Task Requests_without_the_value_work(string method, string query, int status, string? treeAfter)
     {
         await using TestServer server = await StartWithRootAsync();
 
         Assert.Equal(status, (await server.SendAsync(method, $"/v1/kv/jobs{query}")).Status);
-        Assert.Equal(typeAfter, server.Store.Replicated.GetValueOrDefault("jobs")?.ContentType);
+        Assert.Equal(treeAfter, server.Store.Replicated.GetValueOrDefault("jobs")?.Format.Tree);
     }
 
     [Fact]
@@ -142,7 +149,8 @@ public sealed class CollectionTests
     private static async Task<TestServer> StartWithRootAsync()
     {
         TestServer server = await TestServer.StartAsync();
-        server.Store.Change(new Entry("jobs", Value: [], Root, new LogPosition(1, 1)));
+        var format = new ValueFormat((byte)ValueKind.List, ContentType: null, Tree: "1.2.1", Length: 9000);
+        server.Store.Change(new Entry("jobs", Value: [], format, new LogPosition(1, 1)));
         return server;
     }
 }

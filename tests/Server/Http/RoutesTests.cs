@@ -135,7 +135,7 @@ public sealed class RoutesTests : IAsyncLifetime
         Assert.Contains("Content-Type: text/plain; charset=utf-8", got.Headers, StringComparison.Ordinal);
         Entry entry = _server.Store.LocalOnly["m"];
         Assert.Equal([0, 255], entry.Value);
-        Assert.Equal("image/png", entry.ContentType);
+        Assert.Equal("image/png", entry.Format.ContentType);
         Answer local = await _server.SendAsync("GET", "/getlocal/m?node=n1");
         Assert.DoesNotContain("ETag", local.Headers, StringComparison.Ordinal);
         Assert.Equal(404, (await _server.SendAsync("GET", "/v1/kv/m")).Status);

@@ -4,11 +4,14 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Replication;
 using Diststore.Core.Replication.Primary;
-using Diststore.Server.Redis.Blocking;
-using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Protocol;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+using Diststore.Server.Http.Responses;
 using Diststore.Tests.Common;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Server.Tests.Redis;
 
@@ -17,7 +20,7 @@ public sealed class BatchTests
 {
     private readonly TestTime _time = new();
     private readonly Dictionary<string, Entry> _entries = [];
-    private readonly CommandEvaluator _evaluator = new(pageBytes: 64);
+    private readonly CommandEngine _evaluator = new(pageBytes: 64);
     private LogPosition _logEnd = new(1, 0);
     private StoreUsage _usage;
     private byte _tokens;
@@ -36,7 +39,9 @@ public sealed class BatchTests
 
         Assert.Equal(":250", ReplyOf(runs[^1]));
         Assert.Equal(_batch.Length, _batch.DistinctBy(static entry => entry.Key).Count());
-        Assert.All(runs, run => Assert.Equal(_entries["list"].Version, run.Evaluation!.Run!.Versions[0].Version));
+        Assert.All(runs, run =>
+            Assert.Equal(_entries["list"].Version, run.Evaluation!.Pipelines![0].Versions[0].Version)
+        );
     }
 
     [Theory]
@@ -80,15 +85,12 @@ public sealed class BatchTests
     public void A_write_of_HTTP_drops_a_root_but_cannot_forge_one()
     {
         Fill("list");
-        string mediaType = _entries["list"].ContentType!;
+        string mediaType = KnownHeaders.MediaTypeOf(_entries["list"].Format);
 
-        WaitingWrite[] writes = Evaluate(
-            Transaction.Of(new Write("forged", [], mediaType)),
-            Transaction.Of(new Write("list", [1]))
-        );
+        Evaluate(Transaction.Of(new Write("forged", [], mediaType)), Transaction.Of(new Write("list", [1])));
         DoDueWork();
 
-        Assert.Equal(WriteOutcome.Conflict, writes[0].Evaluation!.Status);
+        Assert.Equal("+string", Ask("TYPE forged"));
         Assert.Empty(Pages);
     }
 
@@ -105,38 +107,37 @@ public sealed class BatchTests
     }
 
     [Fact]
-    public void A_due_row_that_fails_is_postponed()
+    public void A_task_that_fails_is_postponed_and_the_next_one_runs()
     {
-        string key = InternalKeys.DueRow("tree", "cut");
-        _entries[key] = new Entry(key, [0x80], ContentType: null, new LogPosition(1, 1), _time.GetUtcNow());
+        string key = AddTask(TaskKind.CutSubtrees, "tree/1", [0x80]);
+        string next = AddTask(TaskKind.CutSubtrees, "tree/2", []);
 
-        WaitingWrite step = Evaluate(Transaction.OfRun([Command.OfDueRow(key)], token: null, Command.MaxBytes))[0];
+        WaitingWrite steps = Evaluate(
+            new CommandRequest([
+                [ResumeOf(key), ResumeOf(next)],
+            ])
+        )[0];
 
-        Assert.StartsWith("-", ReplyOf(step), StringComparison.Ordinal);
+        Assert.Equal(CommandStatus.Error, steps.Evaluation!.Pipelines![0].Results[0].Status);
         Assert.False(_entries[key].HasExpired(_time.GetUtcNow()));
         Assert.False(_entries[key].IsTombstone);
+        Assert.True(_entries[next].IsTombstone);
     }
 
     [Fact]
-    public void The_commands_that_delete_receipts_delete_no_other_due_row()
+    public void The_commands_that_delete_unacked_pops_delete_no_other_task()
     {
-        string other = InternalKeys.DueRow("tree", "cut");
-        string receipt = Receipts.RowOf("0/a");
-        foreach (string key in (string[])[other, receipt])
-        {
-            _entries[key] = new Entry(key, [0], ContentType: null, new LogPosition(1, 1), _time.GetUtcNow());
-        }
+        string other = AddTask(TaskKind.CutSubtrees, "0/a", [0]);
+        string pop = AddTask(TaskKind.RequeuePop, "0/a", [0]);
 
-        Command[] commands =
-        [
-            InternalCommands.Of(InternalCommands.DeleteReceiptName, other),
-            InternalCommands.Of(InternalCommands.FlushReceiptsName, other, "", ""),
-            Receipts.Delete("0/a"),
-        ];
-        Evaluate(Transaction.OfRun(commands, token: null, Command.MaxBytes));
+        Evaluate(
+            new CommandRequest([
+                [new AckPop("0/a"), new FlushPops("", "", "")],
+            ])
+        );
 
         Assert.False(_entries[other].IsTombstone);
-        Assert.True(_entries[receipt].IsTombstone);
+        Assert.True(_entries[pop].IsTombstone);
     }
 
     [Fact]
@@ -144,14 +145,15 @@ public sealed class BatchTests
     {
         string element = new('e', 100_000);
         Ask($"RPUSH list {element}");
+        Ask("SET text x");
         _usage = new StoreUsage { ShortIdempotency = new IdempotencyUsage { IsHalfFull = true } };
-        Transaction run = Run("LINDEX list 0", "LPOP list");
+        CommandRequest run = Run("GET text", "LPOP list");
         Evaluate(run);
 
-        RunResult replay = Evaluate(run)[0].Evaluation!.Run!;
+        PipelineResult replay = Evaluate(run)[0].Evaluation!.Pipelines![0];
 
-        Assert.Null(replay.Replies[0]);
-        Assert.Contains(element, Encoding.ASCII.GetString(replay.Replies[1]!), StringComparison.Ordinal);
+        Assert.Null(replay.Results[0].Reply);
+        Assert.Contains(element, Encoding.ASCII.GetString(replay.Results[1].Reply!), StringComparison.Ordinal);
     }
 
     [Theory]
@@ -165,20 +167,10 @@ public sealed class BatchTests
     {
         Ask(fill);
         _usage = new StoreUsage { ShortIdempotency = new IdempotencyUsage { IsHalfFull = true } };
-        Transaction run = Run($"EVAL redis.call({removal});return'e' 0");
+        CommandRequest run = Run($"EVAL redis.call({removal});return'e' 0");
         Evaluate(run);
 
-        Assert.Equal("$1\r\ne\r\n"u8.ToArray(), Evaluate(run)[0].Evaluation!.Run!.Replies[0]);
-    }
-
-    [Fact]
-    public void A_sorted_set_with_a_forged_index_is_malformed()
-    {
-        // The first tree has the member "a". The index has a row without a hash and a score.
-        byte[] value = Convert.FromHexString("000000010980000000000000006100" + "000000010000");
-        Evaluate(Transaction.Of(new Write("key", value, "application/vnd.diststore.zset")));
-
-        Assert.Equal($"-{Errors.Malformed}", Ask("ZCARD key"));
+        Assert.Equal("$1\r\ne\r\n"u8.ToArray(), Evaluate(run)[0].Evaluation!.Pipelines![0].Results[0].Reply);
     }
 
     [Fact]
@@ -192,36 +184,24 @@ public sealed class BatchTests
     }
 
     [Fact]
-    public void Scanned_tombstones_count_as_read()
-    {
-        string[] keys = [.. Enumerable.Range(0, 1000).Select(static number => $"k{number}")];
-        Ask($"MSET {string.Join(" x ", keys)} x");
-        Ask($"DEL {string.Join(' ', keys)}");
-
-        string reply = Ask("EVAL for\ti=1,300\tdo\tredis.call('scan',0)end 0");
-
-        Assert.Contains("it reads more than 32 MiB", reply, StringComparison.Ordinal);
-    }
-
-    [Fact]
     public void A_repeated_script_publishes_once()
     {
-        Transaction run = Run("EVAL redis.call('publish','channel','text') 0");
+        CommandRequest run = Run("EVAL redis.call('publish','channel','text') 0");
 
         Evaluate(run);
         Assert.Single(_messages);
 
-        Evaluate(run with { IsRepeat = true });
+        Evaluate(run.As(Attempt.Repeat));
         Assert.Empty(_messages);
     }
 
     [Fact]
     public void A_script_is_not_run_after_an_unknown_outcome_and_its_first_attempt_is_stopped()
     {
-        Transaction run = Run("EVAL redis.call('set','key','x') 0");
+        CommandRequest run = Run("EVAL redis.call('set','key','x') 0");
 
-        Assert.Empty(Evaluate(run.AfterUnknownOutcome())[0].Evaluation!.Run!.Replies);
-        Assert.Empty(Evaluate(run)[0].Evaluation!.Run!.Replies);
+        Assert.Empty(Evaluate(run.AfterUnknownOutcome())[0].Evaluation!.Pipelines!);
+        Assert.Empty(Evaluate(run)[0].Evaluation!.Pipelines!);
         Assert.DoesNotContain("key", _entries.Keys);
     }
 
@@ -230,7 +210,7 @@ public sealed class BatchTests
     {
         WaitingWrite run = Evaluate(Run("EVAL redis.call('mset','a','x','b','x') 1 a"))[0];
 
-        Assert.Equal([new KeyVersion("b", _entries["b"].Version)], run.Evaluation!.Run!.OtherChanges!);
+        Assert.Equal([new KeyVersion("b", _entries["b"].Version)], run.Evaluation!.Pipelines![0].OtherChanges!);
     }
 
     [Fact]
@@ -269,61 +249,91 @@ public sealed class BatchTests
 
     private static string PushOfMany(string key) => $"RPUSH {key} {string.Join(' ', Enumerable.Range(0, 200))}";
 
-    private static string ReplyOf(WaitingWrite run) =>
-        Encoding.ASCII.GetString(run.Evaluation!.Run!.Replies[0]!).ReplaceLineEndings(" ").Trim();
+    private static string ReplyOf(WaitingWrite run) => run.Evaluation!.Pipelines![0].Results[0].Text();
 
-    private static Command CommandOf(string text)
+    private static ResumeTask ResumeOf(string key) => new(InternalKeys.TaskKindOf(key), InternalKeys.TaskIdOf(key));
+
+    private string AddTask(TaskKind kind, string id, byte[] state)
     {
-        byte[][] arguments = Array.ConvertAll(text.Split(' '), Encoding.ASCII.GetBytes);
-        CommandInfo info = CommandTable.Find(arguments[0])!;
-        info.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys);
-        return info.ToCommand(arguments, keys, protocol: 2, new ScriptScope(Database: 0, AllowedPrefix: ""));
+        string key = InternalKeys.OfTask(kind, id);
+        _entries[key] = new Entry(key, state, Format: default, new LogPosition(1, 1), _time.GetUtcNow());
+        return key;
     }
 
     private void Fill(string key) => Assert.Equal(":200", Ask(PushOfMany(key)));
 
     private string Ask(string command) => ReplyOf(Evaluate(Run(command))[0]);
 
-    private Transaction Run(params string[] commands)
+    private CommandRequest Run(params string[] commands)
     {
         _tokens++;
         byte[] hash = [_tokens, .. new byte[31]];
         var position = new CommittedPosition(Guid.Empty, Sequence: 0);
         var token = new IdempotencyToken(InternalKeys.IdempotencyRecord(hash), hash, TimeSpan.Zero, position);
-        return Transaction.OfRun(Array.ConvertAll(commands, CommandOf), token, Command.MaxBytes);
+        return new CommandRequest(
+            [
+                [.. commands.Select(TestCommands.Parse)],
+            ],
+            token
+        );
     }
 
     private void DoDueWork()
     {
         while (
-            _entries.Values.FirstOrDefault(static row => !row.IsTombstone && InternalKeys.IsDueRow(row.Key)) is { } due
+            _entries.Values.FirstOrDefault(static row =>
+                !row.IsTombstone && InternalKeys.TaskKindOf(row.Key) != TaskKind.None
+            )
+                is { } due
         )
         {
-            Transaction step = Transaction.OfRun([Command.OfDueRow(due.Key)], token: null, Command.MaxBytes);
-            Assert.Equal("", ReplyOf(Evaluate(step)[0]));
+            WaitingWrite step = Evaluate(
+                new CommandRequest([
+                    [ResumeOf(due.Key)],
+                ])
+            )[0];
+            Assert.Equal(CommandStatus.Ok, step.Evaluation!.Pipelines![0].Results[0].Status);
         }
     }
 
-    private WaitingWrite[] Evaluate(params Transaction[] requests)
+    // The evaluator uses only the engine, the clock and the log.
+    private NodeContext NewContext() =>
+        new()
+        {
+            Settings = new NodeSettings { Name = "test", Commands = _evaluator },
+            Time = _time,
+            Log = NullLogger.Instance,
+            Store = null!,
+            Transport = null!,
+            Scheduler = null!,
+            Random = null!,
+            Events = null!,
+            Instruments = null!,
+            Self = null!,
+            Fail = null!,
+        };
+
+    private WaitingWrite[] Evaluate(params PrimaryRequest[] requests)
     {
-        WaitingWrite[] writes = Array.ConvertAll(requests, static request => new WaitingWrite(request, null!));
+        WaitingWrite[] writes = Array.ConvertAll(requests, static request => new WaitingWrite(request));
         Dictionary<string, KeyState> states = writes
             .SelectMany(static write => write.Keys)
             .Distinct()
             .ToDictionary(key => key, key => _entries.TryGetValue(key, out Entry? row) ? KeyState.Of(row) : default);
-        var builder = new BatchBuilder(states, _logEnd, epoch: 1, _time.GetUtcNow(), _usage);
+
         var keys = new KeySpace(states, _time.GetUtcNow(), _time, new Random(1))
         {
-            Store = new MemoryStore(Guid.Empty, _time, StoreState.Empty, _entries.Values),
+            Store = new MemoryStore(Guid.Empty, _time, StoreState.Empty, _entries.Values).OpenSnapshot(),
             FirstPosition = new LogPosition(1, _logEnd.Sequence + 1),
         };
-        foreach (WaitingWrite write in writes.Where(static write => write.Transaction.Commands is null))
+        var builder = new BatchBuilder(keys, _logEnd, _usage);
+        foreach (WaitingWrite write in writes.Where(static write => write.Request is Transaction))
         {
             write.Evaluation = builder.Evaluate(write);
         }
 
         List<WaitingWrite> runs = [.. writes.Where(static write => write.Evaluation is null)];
-        new RunEvaluator(builder, keys, _evaluator, _usage, _time).Evaluate(runs);
+        builder.Evaluate(runs, new PipelineEvaluator(keys, NewContext(), isTimed: true));
         _batch = [.. builder.ToBatch()?.Entries ?? []];
         _messages = [.. keys.Messages];
         foreach (Entry entry in _batch)

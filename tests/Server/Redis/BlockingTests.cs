@@ -1,6 +1,8 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Redis.Commands;
 using Diststore.Server.Connections;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
@@ -213,8 +215,8 @@ public sealed class BlockingTests
         Assert.Empty(await server.ReceiptsAsync());
     }
 
-    internal static bool IsAttempt(Transaction run) =>
-        run.Commands!.Any(static command => command.AttemptId is not null);
+    internal static bool IsAttempt(CommandRequest run) =>
+        run.Commands.Any(static command => command is ClientCommand { AttemptId: not null });
 
     private static async Task<Wire> BlockAsync(TestServer server, string command)
     {
@@ -230,7 +232,10 @@ public sealed class BlockingTests
             OnPoll = request => _arePollsLost ? default : node.GetInvalidationsAsync(request),
             OnWrite = async run =>
             {
-                Interlocked.Add(ref _attempts, run.Commands!.Count(static command => command.AttemptId is not null));
+                Interlocked.Add(
+                    ref _attempts,
+                    run.Commands.Count(static command => command is ClientCommand { AttemptId: not null })
+                );
                 return await node.WriteAsync(run);
             },
         });

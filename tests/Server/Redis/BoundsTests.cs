@@ -107,7 +107,7 @@ public sealed class BoundsTests
             OnWrite = async run =>
             {
                 WriteResult result = await node.WriteAsync(run);
-                done.Add(result.Run!.Replies.Length);
+                done.Add(result.Pipelines![0].Results.Length);
                 return result;
             },
         });

@@ -33,7 +33,7 @@ public sealed class CacheTests
         KeyTotals totals = await SettledTotalsAsync(server, client);
         Assert.Equal((1, OlderKeys), (totals.Counts.KeysOf(0), totals.Counts.KeysOf(13)));
         Assert.Equal(Writers * KeysPerWriter, totals.EvictedKeys + Caches.Sum(totals.Counts.KeysOf));
-        Assert.InRange(totals.LiveBytes, 0.83 * QuotaBytes, 0.85 * QuotaBytes);
+        Assert.InRange(totals.LiveBytes, 0.88 * QuotaBytes, 0.9 * QuotaBytes);
     }
 
     [Fact]
@@ -66,7 +66,7 @@ public sealed class CacheTests
         await SendAllAsync(client, ["SELECT 1", .. Enumerable.Range(0, lists).Select(i => $"RPUSH {i} {values}")]);
 
         long left = (await SettledTotalsAsync(server, client)).Counts.KeysOf(1);
-        Assert.InRange(left * listBytes, 0.7 * QuotaBytes, 0.85 * QuotaBytes);
+        Assert.InRange(left * listBytes, 0.74 * QuotaBytes, 0.9 * QuotaBytes);
         Assert.Equal([":0", $":{elements}"], await client.SendAsync("LLEN 0", $"LLEN {lists - 1}"));
     }
 
@@ -76,14 +76,14 @@ public sealed class CacheTests
         await using TestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
         await SendAllAsync(client, ["SELECT 1", .. Sets("k", count: 5, valueBytes: 100_000), "SELECT 2"]);
-        foreach (string command in Sets("k", count: 9, valueBytes: 100_000))
+        foreach (string command in Sets("k", count: 10, valueBytes: 100_000))
         {
             Assert.Equal("+OK", await client.AskAsync(command));
         }
 
         string[] replies = await client.SendAsync("SET a 1", "DBSIZE", "SELECT 1", "SET a 1", "DBSIZE");
 
-        Assert.Equal(["-OOM", ":9", "+OK", "-OOM", ":0"], replies.Select(static reply => reply.Split(' ')[0]));
+        Assert.Equal(["-OOM", ":10", "+OK", "-OOM", ":0"], replies.Select(static reply => reply.Split(' ')[0]));
     }
 
     [Fact]
@@ -100,7 +100,7 @@ public sealed class CacheTests
         await SettledTotalsAsync(server, client);
         Assert.Equal(["a", "redis/1/missed"], await server.KeysAsync());
 
-        await server.Node.WriteAsync(new Write("b", new byte[60_000]));
+        await server.Node.WriteAsync(new Write("b", new byte[100_000]));
         await SettledTotalsAsync(server, client);
         Assert.Equal(["a", "b"], await server.KeysAsync());
     }

@@ -1,6 +1,6 @@
 using System.Text;
 using Diststore.Core.Model.Entries;
-using Diststore.Server.Redis.Protocol;
+using Diststore.Redis.Resp;
 using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis;
@@ -23,7 +23,7 @@ public sealed class CollectionTests
         await client.AskAsync("RPUSH l a bc");
 
         Entry entry = (await server.Node.GetAsync("l")).Entry!;
-        Assert.Equal("application/vnd.diststore.list", entry.ContentType);
+        Assert.Equal(new ValueFormat(Type: 2, ContentType: null, Length: 2), entry.Format);
         Assert.Equal("\0\0\0\u0002\0\u0001a\0\u0002bc"u8.ToArray(), entry.Value);
     }
 
@@ -259,7 +259,7 @@ public sealed class CollectionTests
         );
         using Wire client = await server.ConnectAsync();
         await client.SendAsync("RPUSH l a b c d e f g h", "HSET h a 1 b 2", "SADD s a b c", Add("zset", Names(0, 9)));
-        Assert.Equal("+OK", await client.AskAsync($"SET cache {new string('x', 91_000)}"));
+        Assert.Equal("+OK", await client.AskAsync($"SET cache {new string('x', 100_000)}"));
         const string Growing =
             "LPUSH l a|RPUSH l a|LPUSHX l a|RPUSHX l a|LSET l 0 a|LINSERT l BEFORE a b|HSET h a 1|HMSET h a 1|"
             + "HSETNX h c 1|HINCRBY h a 1|HINCRBYFLOAT h a 1|SADD s d|SUNIONSTORE t s|SINTERSTORE t s|SDIFFSTORE t s|"
@@ -364,27 +364,6 @@ public sealed class CollectionTests
     [InlineData("+-inf", null)]
     public void An_infinite_score_has_at_most_one_sign(string text, double? expected) =>
         Assert.Equal(expected, Numbers.ParseFloat(Encoding.ASCII.GetBytes(text)));
-
-    [Theory]
-    [InlineData("")]
-    [InlineData("00")]
-    [InlineData("00000000")] // no field
-    [InlineData("00000001016100")] // a field without its hash
-    [InlineData("00000001FFFFFFFF61")]
-    [InlineData("000000010500000000610000")] // a byte too many
-    public async Task Malformed_bytes_are_an_error(string hex)
-    {
-        await using TestServer server = await TestServer.StartAsync();
-        using Wire client = await server.ConnectAsync();
-        await server.Node.WriteAsync(
-            Transaction.Of(new Write("h", Convert.FromHexString(hex), "application/vnd.diststore.hash"))
-        );
-
-        Assert.Equal(
-            [$"-{Errors.Malformed}", $"-{Errors.Malformed}", ":1"],
-            await client.SendAsync("HGETALL h", "HSET h a 1", "DEL h")
-        );
-    }
 
     private static string[] Names(int first, int count) =>
         [.. Enumerable.Range(first, count).Select(static number => $"e{number:D4}")];

@@ -1,7 +1,8 @@
 using System.Text.RegularExpressions;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
-using Diststore.Server.Redis.Commands;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
 using Diststore.Tests.Common.Redis;
 using Drawn = Diststore.Server.Tests.Redis.RandomCommands.Drawn;
 
@@ -105,7 +106,7 @@ public sealed class ComparisonTests
     {
         IEnumerable<string> drawn = RandomCommands.Forms.SelectMany(static form => form.Split(' ')[0].Split(':', '|'));
         IEnumerable<string> all = CommandTable
-            .All.Where(static info =>
+            .Data.All.Where(static info =>
                 info.Evaluate is not null && info.Kind != CommandKind.Script && info.Keys != KeySpec.None
             )
             .Where(static info => info.BlocksWith is null) // a draw would wait on an empty key
@@ -183,7 +184,7 @@ public sealed class ComparisonTests
                 new ListQuery("", After: null, ListQuery.MaxLimit, IsStrong: true)
             );
             ILookup<bool, string> byPaged = list.Keys.ToLookup(
-                static key => PagedValues.TreeOf(key.ContentType) is not null,
+                static key => key.Format.Tree is not null,
                 static key => key.Key
             );
             _unpagedAgain.AddRange(byPaged[false].Where(_paged.Contains));

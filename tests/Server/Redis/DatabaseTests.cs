@@ -1,7 +1,7 @@
 using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
-using Diststore.Server.Redis.Commands;
+using Diststore.Redis.Commands;
 using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis;

@@ -1,5 +1,5 @@
 using System.Text.RegularExpressions;
-using Diststore.Server.Redis.Commands;
+using Diststore.Server.Redis.Handlers;
 
 namespace Diststore.Server.Tests.Redis;
 
@@ -13,7 +13,7 @@ public sealed partial class DocumentationTests
             .Single(static part => part.StartsWith("Commands", StringComparison.Ordinal));
 
         Assert.Equal(
-            CommandTable.All.Select(static command => command.Name.ToUpperInvariant()).Order(),
+            SessionCommands.Table.All.Select(static command => command.Name.ToUpperInvariant()).Order(),
             Name().Matches(section).Select(static match => match.Groups[1].Value).Order()
         );
     }

@@ -23,8 +23,10 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
         CancellationToken cancellationToken = default
     ) => throw new NotSupportedException();
 
-    public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default) =>
+    public ValueTask<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken = default) =>
         throw new NotSupportedException();
+
+    public ValueTask<QueryResult> QueryAsync(CommandRequest request) => throw new NotSupportedException();
 
     /// <summary>Opens a link, whose first poll never ends.</summary>
     public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>

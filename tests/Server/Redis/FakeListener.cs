@@ -1,7 +1,7 @@
 using System.Text;
-using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Protocol;
-using Diststore.Server.Redis.Pushes;
+using Diststore.Redis.Commands;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.Handlers;
 using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Server.Tests.Redis;

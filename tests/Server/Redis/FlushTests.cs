@@ -1,7 +1,9 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
+using Diststore.Redis.Types;
 using Diststore.Server.Limits;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
@@ -26,7 +28,7 @@ public sealed class FlushTests
             {
                 OnWrite = async run =>
                 {
-                    if (run.Commands![0].Keys is [string first, ..])
+                    if (run.Pipelines[0][0].AllKeys is [string first, ..])
                     {
                         await node.WriteAsync(new Write(first, [2], null));
                     }
@@ -119,7 +121,7 @@ public sealed class FlushTests
         {
             // Only the first delete succeeds.
             OnWrite = async run =>
-                run.Commands![0].Keys is [] || reached.TrySetResult() || gate.Task.IsCompleted
+                run.Pipelines[0][0].AllKeys is [] || reached.TrySetResult() || gate.Task.IsCompleted
                     ? await node.WriteAsync(run)
                     : new WriteResult(WriteOutcome.Busy, default, "", "busy"),
         });
@@ -143,7 +145,7 @@ public sealed class FlushTests
     public async Task A_run_with_an_unknown_outcome_does_nothing_after_the_flush(string before, int lostRun)
     {
         var time = new TestTime { Runs = true };
-        Transaction? late = null;
+        CommandRequest? late = null;
         int runs = 0;
         await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
         {

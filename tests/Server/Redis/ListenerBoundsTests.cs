@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Server.Redis.Pushes;
+using Diststore.Redis.Commands;
+using Diststore.Server.Redis.PubSub;
 using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Server.Tests.Redis;
@@ -44,7 +45,7 @@ public sealed class ListenerBoundsTests
         _backend.Tracker.Track(modest.Commands.Tracking!, [Name(1)]);
         Assert.Equal((">2 $10 invalidate _", ""), (greedy.TakePushes(), modest.TakePushes()));
 
-        _backend.Tracker.OnWritten(new Command([], [Name(0), Name(1)]));
+        _backend.Tracker.OnWritten(new ClientCommand([], [Name(0), Name(1)]));
         Assert.Equal(
             ("", $"{InvalidationOf(Name(0))} {InvalidationOf(Name(1))}"),
             (greedy.TakePushes(), modest.TakePushes())

@@ -1,5 +1,4 @@
 using System.Text;
-using Diststore.Server.Redis.Protocol;
 using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Server.Tests.Redis;

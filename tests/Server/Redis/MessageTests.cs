@@ -1,7 +1,7 @@
 using Diststore.Core.Model.Protocol;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
-using Diststore.Server.Redis.Pushes;
+using Diststore.Server.Redis.PubSub;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Microsoft.Extensions.DependencyInjection;

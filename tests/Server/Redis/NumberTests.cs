@@ -1,5 +1,5 @@
 using System.Text;
-using Diststore.Server.Redis.Protocol;
+using Diststore.Redis.Resp;
 
 namespace Diststore.Server.Tests.Redis;
 

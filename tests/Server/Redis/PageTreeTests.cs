@@ -1,10 +1,12 @@
 using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
+using Diststore.Redis;
+using Diststore.Redis.Resp;
+using Diststore.Redis.Types;
 using Diststore.Server.Formats;
-using Diststore.Server.Redis.Collections;
-using Diststore.Server.Redis.Protocol;
 using Diststore.Tests.Common;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Server.Tests.Redis;
 
@@ -24,7 +26,7 @@ public sealed class PageTreeTests
         var time = new TestTime();
         _keys = new KeySpace([], DateTimeOffset.UnixEpoch, time, new Random(1))
         {
-            Store = new MemoryStore(Guid.Empty, time),
+            Store = new MemoryStore(Guid.Empty, time).OpenSnapshot(),
         };
     }
 
@@ -62,13 +64,14 @@ public sealed class PageTreeTests
 
         list.Save();
         list = Open(ValueKind.List);
+        _keys.SetSavepoint();
         list.Items.Replace(rank: 0, new Item(Key: default, "new"u8.ToArray()));
         if (wasSaved)
         {
             list.Save();
         }
 
-        _keys.UndoStep();
+        _keys.RollBack();
         Assert.Equal("old", TextOf(Collection.Open(_keys, Key, ValueKind.List, PageBytes).Items[0].Value));
     }
 
@@ -207,18 +210,25 @@ public sealed class PageTreeTests
             _keys.Parsed.Clear();
         }
 
-        _keys.BeginCommand();
-        _keys.BeginStep();
+        _keys.BeginCommand(Command.MaxBytes);
+
         return Collection.Open(_keys, Key, kind, PageBytes);
     }
 
     // Does all due work. Then the stored pages of the key's tree must be exactly those that its top pages reach.
     private void CheckPages(ValueKind kind)
     {
-        while (_keys.Changes.FirstOrDefault(IsDueRow) is { } row)
+        var engine = new CommandEngine(PageBytes);
+        while (FindTask() is { } key)
         {
-            _keys.BeginCommand();
-            DueRows.DoNextStep(_keys, row.Key, row.Value!, new RespWriter(), PageBytes);
+            _keys.BeginCommand(Command.MaxBytes);
+            var task = new DeferredTask(InternalKeys.TaskKindOf(key), InternalKeys.TaskIdOf(key), _keys.ValueOf(key)!);
+            _keys.DeleteExisting(key);
+            if (engine.Resume(task, _keys, NullLogger.Instance) is { } next)
+            {
+                _keys.Defer(task with { State = next });
+            }
+
             _dueSteps++;
         }
 
@@ -240,7 +250,13 @@ public sealed class PageTreeTests
         HeadPage stored = _keys.Scan(InternalKeys.PagesOf(treeId), after: null, maxKeys: 1);
         Assert.Equal(reached.Order(StringComparer.Ordinal), stored.Heads.Select(static head => head.Key));
 
-        static bool IsDueRow(Entry entry) => !entry.IsTombstone && InternalKeys.IsDueRow(entry.Key);
+        string? FindTask()
+        {
+            _keys.Commit();
+            return _keys.Stored.Keys.FirstOrDefault(key =>
+                InternalKeys.TaskKindOf(key) != TaskKind.None && _keys.Stored[key].Live is not null
+            );
+        }
     }
 
     private static List<Page> PagesBelow(StoredPages pages, Page page)

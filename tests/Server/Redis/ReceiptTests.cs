@@ -5,9 +5,11 @@ using System.Security.Cryptography.X509Certificates;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Replication;
+using Diststore.Redis.Commands;
 using Diststore.Server.Connections;
 using Diststore.Server.Redis;
-using Diststore.Server.Redis.Blocking;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
@@ -34,7 +36,7 @@ public sealed class ReceiptTests
         );
         using Wire client = await server.ConnectAsync();
         await client.SendAsync("RPUSH l a b c d e", "RPUSH deleted a b", "ZADD z 1 a 2 b 3 c", "RPUSH text a");
-        await client.AskAsync($"SET cache {new string('x', 91_000)}");
+        await client.AskAsync($"SET cache {new string('x', 100_000)}");
         string[] pops = ["BLMPOP 0 1 l LEFT COUNT 2", "BRPOP l 0", "BLPOP deleted 0", "BZPOPMAX z 0", "BLPOP text 0"];
         for (int i = 0; i < pops.Length; i++)
         {
@@ -45,7 +47,7 @@ public sealed class ReceiptTests
             ["[c d]", ":1", "+OK"],
             await client.SendAsync("LRANGE l 0 -1", "DEL deleted", "RENAME cache text")
         );
-        time.JumpWall(Receipts.Lifetime);
+        time.JumpWall(UnackedPops.Lifetime);
 
         await Eventually.TrueAsync(async () => await server.ReceiptsAsync() is []);
         Assert.Equal(
@@ -166,7 +168,7 @@ public sealed class ReceiptTests
         {
             OnWrite = async run =>
             {
-                if (!writeFails || run.Commands![0].Keys is not ["unacked"])
+                if (!writeFails || run.Pipelines[0][0].AllKeys is not ["unacked"])
                 {
                     return await node.WriteAsync(run);
                 }
@@ -288,7 +290,7 @@ public sealed class ReceiptTests
         {
             OnWrite = async run =>
             {
-                deletions += run.Commands![0].Keys is [] ? 1 : 0;
+                deletions += run.Pipelines[0][0].AllKeys is [] ? 1 : 0;
                 return await node.WriteAsync(run);
             },
         });
@@ -317,7 +319,7 @@ public sealed class ReceiptTests
     )
     {
         var time = new TestTime { Runs = true };
-        Transaction? lost = null;
+        CommandRequest? lost = null;
         await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
         {
             OnWrite = async run =>

@@ -1,7 +1,8 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
-using Diststore.Server.Redis.Protocol;
+using Diststore.Redis.Resp;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
@@ -58,7 +59,7 @@ public sealed class RunTests
     [Fact]
     public async Task An_attempt_that_arrives_after_its_repeat_does_nothing()
     {
-        Transaction? late = null;
+        CommandRequest? late = null;
         await using TestServer server = await StartAsync(
             async (node, run) =>
                 run.IsRepeat
@@ -77,7 +78,7 @@ public sealed class RunTests
     [Fact]
     public async Task An_attempt_that_arrives_after_its_record_has_expired_does_nothing()
     {
-        var attempts = new List<Transaction>();
+        var attempts = new List<CommandRequest>();
         await using TestServer server = await StartAsync(
             (node, run) =>
             {
@@ -88,7 +89,7 @@ public sealed class RunTests
         );
         using Wire client = await server.ConnectAsync();
         Assert.Equal(["+OK", ":1"], await client.SendAsync("SET k old", "INCR n"));
-        Transaction late = attempts[0];
+        CommandRequest late = attempts[0];
         await server.Node.PurgeIdempotencyRecordsAsync();
         Assert.Equal("+OK", await client.AskAsync("SET k new")); // its position is outdated too, and renewed
 
@@ -120,7 +121,7 @@ public sealed class RunTests
     [Fact, Trait("Category", "long")]
     public async Task An_outdated_token_settles_an_unknown_outcome()
     {
-        Transaction? late = null;
+        CommandRequest? late = null;
         await using TestServer server = await StartAsync(
             (node, run) =>
                 (late ??= run) == run ? new TaskCompletionSource<WriteResult>().Task : node.WriteAsync(run).AsTask(),
@@ -162,7 +163,7 @@ public sealed class RunTests
     [Fact, Trait("Category", "long")]
     public async Task A_write_with_an_unknown_outcome_cannot_overwrite_the_next_one()
     {
-        Transaction? late = null;
+        CommandRequest? late = null;
         await using TestServer server = await StartAsync(
             (node, run) =>
                 (late ??= run) == run ? new TaskCompletionSource<WriteResult>().Task : node.WriteAsync(run).AsTask()
@@ -181,12 +182,14 @@ public sealed class RunTests
     public async Task After_a_failure_the_waiting_commands_fail_at_once_and_later_ones_run()
     {
         int runs = 0;
-        await using TestServer server = await StartAsync(
-            async (node, run) => await node.WriteAsync(++runs == 1 ? run with { Commands = null } : run)
-        );
+        var time = new TestTime { Runs = true };
+        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
+        {
+            OnWrite = async request => ++runs == 1 ? SlowStore.RefuseForGood(time) : await node.WriteAsync(request),
+        });
         using Wire client = await server.ConnectAsync();
 
-        string[] replies = await client.SendAsync("SET a 1", "DBSIZE", "GET a", "PING", "SET b 1");
+        string[] replies = await client.SendAsync("SET a 1", "PUBLISH a b", "GET a", "PING", "SET b 1");
 
         Assert.Equal(
             ["-LOADING", "-LOADING", "-LOADING", "+PONG", "-LOADING"],
@@ -201,12 +204,17 @@ public sealed class RunTests
     [InlineData(true, "-UNKNOWN the write may have taken effect")]
     public async Task Without_a_primary_the_client_learns_whether_anything_was_done(bool hangs, string expected)
     {
-        await using TestServer server = await StartAsync(
-            (_, _) =>
+        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        {
+            OnWrite = _ =>
                 hangs
                     ? new TaskCompletionSource<WriteResult>().Task
-                    : Task.FromResult(new WriteResult(WriteOutcome.Unavailable, default, "", "no master"))
-        );
+                    : Task.FromResult(new WriteResult(WriteOutcome.Unavailable, default, "", "no master")),
+            OnQuery = _ =>
+                hangs
+                    ? new TaskCompletionSource<QueryResult>().Task
+                    : Task.FromResult(new QueryResult(Pipelines: null, "no master")),
+        });
         using Wire client = await server.ConnectAsync();
 
         Assert.StartsWith(expected, await client.AskAsync("INCR n"), StringComparison.Ordinal);
@@ -238,17 +246,6 @@ public sealed class RunTests
     }
 
     [Fact]
-    public async Task A_node_that_does_not_know_commands_refuses_a_run()
-    {
-        await using TestServer server = await StartAsync(
-            static async (node, run) => await node.WriteAsync(run with { Commands = null })
-        );
-        using Wire client = await server.ConnectAsync();
-
-        Assert.Contains("does not know commands", await client.AskAsync("SET a 1"), StringComparison.Ordinal);
-    }
-
-    [Fact]
     public async Task A_watched_key_that_was_set_and_deleted_prevents_the_transaction()
     {
         await using TestServer server = await TestServer.StartAsync();
@@ -263,7 +260,7 @@ public sealed class RunTests
     }
 
     [Fact]
-    public async Task At_nine_tenths_of_the_quota_only_other_clients_can_store_more()
+    public async Task Both_protocols_have_one_quota_and_writes_that_store_no_more_pass()
     {
         await using TestServer server = await TestServer.StartAsync(settings: static usual =>
             usual with
@@ -272,7 +269,8 @@ public sealed class RunTests
             }
         );
         using Wire client = await server.ConnectAsync();
-        Assert.Equal("+OK", await client.AskAsync($"SET cache {new string('x', 91_000)}"));
+        Assert.Equal("+OK", await client.AskAsync($"SET cache {new string('x', 95_000)}"));
+        Assert.Equal("+OK", await client.AskAsync($"SET rest {new string('x', 5000)}"));
 
         Assert.StartsWith("-OOM ", await client.AskAsync("SET more 1"), StringComparison.Ordinal);
         Assert.StartsWith(
@@ -280,9 +278,11 @@ public sealed class RunTests
             (await client.SendAsync("MULTI", "DEL cache", "INCR n", "EXEC"))[^1],
             StringComparison.Ordinal
         );
-        Assert.True((await server.Node.WriteAsync(new Write("configuration", [1]))).IsAcknowledged);
+        Assert.Equal(WriteOutcome.OverQuota, (await server.Node.WriteAsync(new Write("more", [1]))).Outcome);
+        Assert.Equal(WriteOutcome.OverQuota, (await server.Node.WriteAsync(new Write("rest", new byte[5001]))).Outcome);
+        Assert.Equal(WriteOutcome.Replaced, (await server.Node.WriteAsync(new Write("rest", new byte[5000]))).Outcome);
         await Eventually.TrueAsync(() => !server.Node.Availability.IsWritable);
-        Assert.Contains("90 % of Data:MaxBytes", server.Node.Availability.Reason, StringComparison.Ordinal);
+        Assert.Contains("Data:MaxBytes", server.Node.Availability.Reason, StringComparison.Ordinal);
 
         Assert.Equal(":1", await client.AskAsync("DEL cache"));
         Assert.Equal("+OK", await client.AskAsync("SET more 1"));
@@ -292,7 +292,7 @@ public sealed class RunTests
     [Fact]
     public async Task A_script_whose_outcome_is_unknown_is_withdrawn_and_never_runs()
     {
-        Transaction? late = null;
+        CommandRequest? late = null;
         await using TestServer server = await StartAsync(
             (node, run) =>
             {
@@ -303,7 +303,7 @@ public sealed class RunTests
             }
         );
         using Wire client = await server.ConnectAsync();
-        string argument = new('x', RunSender.MaxSharedBytes); // so that the run has a request of its own
+        string argument = new('x', PipelineCoalescer.MaxBytes); // so that the run has a request of its own
 
         string reply = await client.AskAsync($"EVAL return(redis.call('incr','n')) 0 {argument}");
         await server.Node.WriteAsync(late!);
@@ -313,16 +313,20 @@ public sealed class RunTests
     }
 
     [Fact]
-    public async Task After_a_slow_command_the_next_run_goes_alone_with_the_time_of_the_whole_run()
+    public async Task After_a_slow_command_the_next_request_has_its_time_as_the_expected_cost()
     {
-        var runs = new List<Transaction>();
+        var runs = new List<CommandRequest>();
         await using TestServer server = await StartAsync(
             async (node, run) =>
             {
                 runs.Add(run);
                 WriteResult result = await node.WriteAsync(run);
-                TimeSpan[] times = [.. run.Commands!.Select(TimeOf)];
-                return result with { Run = result.Run! with { Times = times } };
+                PipelineResult pipeline = result.Pipelines![0];
+                CommandResult[] timed =
+                [
+                    .. pipeline.Results.Zip(run.Commands, static (one, command) => one with { Time = TimeOf(command) }),
+                ];
+                return result with { Pipelines = [pipeline with { Results = timed }] };
             }
         );
         using Wire client = await server.ConnectAsync();
@@ -332,35 +336,34 @@ public sealed class RunTests
         await client.SendAsync("INCR 1");
         await client.SendAsync("INCR 1");
 
-        Assert.Equal([0, 0, 7, 0], runs.Select(static run => run.ClientTime.Milliseconds));
-        Assert.Equal([true, true, false, true], runs.Select(static run => run.RunLengths is not null));
+        Assert.Equal([0, 0, 6, 0], runs.Select(static run => run.ExpectedCost.Milliseconds));
 
         // The key is the time in milliseconds.
-        static TimeSpan TimeOf(Command command) => TimeSpan.FromMilliseconds(command.Keys[0][0] - '0');
+        static TimeSpan TimeOf(Command command) => TimeSpan.FromMilliseconds(command.AllKeys[0][0] - '0');
     }
 
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Only_the_reads_that_need_pages_go_to_the_primary_and_they_share_a_run(bool readsCopies)
+    public async Task Only_the_reads_that_need_pages_go_to_the_primary_and_they_share_a_query(bool readsCopies)
     {
-        var reads = new List<Transaction>();
-        await using TestServer server = await StartAsync(
-            (node, run) =>
+        var reads = new List<CommandRequest>();
+        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        {
+            OnQuery = request =>
             {
-                reads.Add(run);
-                return node.WriteAsync(run).AsTask();
-            }
-        );
+                reads.Add(request);
+                return node.QueryAsync(request).AsTask();
+            },
+        });
         using Wire client = await server.ConnectAsync(readsCopies);
         await client.SendAsync("RPUSH small a", $"RPUSH paged {string.Join(' ', Enumerable.Range(0, 3000))}");
-        reads.Clear();
 
-        string[] replies = await client.SendAsync("LINDEX small 0", "TYPE paged", "LINDEX paged 7", "LINDEX paged -1");
+        string[] replies = await client.SendAsync("LINDEX small 0", "LINDEX paged 7", "LINDEX paged -1");
 
-        Assert.Equal(["a", "+list", "7", "2999"], replies);
-        Assert.True(reads[0].IsRead);
-        Assert.Equal(["paged", "paged"], reads[0].Commands!.SelectMany(static command => command.Keys));
+        Assert.Equal(["a", "7", "2999"], replies);
+
+        Assert.Equal(["paged", "paged"], reads[0].ListKeys());
         Assert.StartsWith("-ERR numkeys", await client.AskAsync("SINTERCARD 0 small"), StringComparison.Ordinal);
     }
 
@@ -389,7 +392,7 @@ public sealed class RunTests
     }
 
     private static Task<TestServer> StartAsync(
-        Func<Node, Transaction, Task<WriteResult>> write,
+        Func<Node, CommandRequest, Task<WriteResult>> write,
         bool forgetsAtOnce = false
     ) =>
         TestServer.StartAsync(

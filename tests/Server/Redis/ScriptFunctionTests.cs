@@ -3,8 +3,9 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
-using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Scripts;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Scripts;
 using Diststore.Tests.Common;
 using KeraLua;
 
@@ -57,7 +58,7 @@ public sealed class ScriptFunctionTests
 
     private static readonly string[] Operators = ["x + x", "x % x", "-x", "x < x", "x == zeros", "({})[x]"];
 
-    private readonly CommandEvaluator _evaluator = new();
+    private readonly CommandEngine _evaluator = new();
 
     [Theory]
     [InlineData("math.max('3', 2.5), math.min('10', '9'), math.mod(7, 3), math.pow(2, 10)", "3 9 1 1024")]
@@ -140,14 +141,14 @@ public sealed class ScriptFunctionTests
     {
         string large = $"return #'{new string('x', 250_000)}'";
         Run(large);
-        Assert.True(_evaluator.Lua.HasCompiled(ScriptStore.DigestOf(Encoding.UTF8.GetBytes(large))));
+        Assert.True(Sandbox().HasCompiled(ScriptStore.DigestOf(Encoding.UTF8.GetBytes(large))));
 
         for (int i = 0; i < 150; i++)
         {
             Assert.Equal($":{250_000 + i}\r\n", Run($"{large} + {i}"));
         }
 
-        Assert.False(_evaluator.Lua.HasCompiled(ScriptStore.DigestOf(Encoding.UTF8.GetBytes(large))));
+        Assert.False(Sandbox().HasCompiled(ScriptStore.DigestOf(Encoding.UTF8.GetBytes(large))));
     }
 
     [Fact]
@@ -165,7 +166,7 @@ public sealed class ScriptFunctionTests
         {
             var tests = new ScriptFunctionTests();
             tests.Run("return redis.sha1hex('')");
-            return new WeakReference(tests._evaluator.Lua);
+            return new WeakReference(tests.Sandbox());
         }
     }
 
@@ -250,7 +251,7 @@ public sealed class ScriptFunctionTests
     private string Run(string script, int seed = 0, TimeProvider? time = null)
     {
         byte[][] arguments = ["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), "0"u8.ToArray()];
-        var command = new Command(arguments, [], Scope: new ScriptScope(0, ""));
+        var command = new ClientCommand(arguments, [], Scope: new KeyScope(0, ""));
         Dictionary<string, KeyState> emptyLists = new()
         {
             [InternalKeys.ScriptPrefix + "recent"] = default,
@@ -258,9 +259,22 @@ public sealed class ScriptFunctionTests
         };
         var keys = new KeySpace(emptyLists, default, time ?? new TestTime(), new Random(seed))
         {
-            Store = DispatchProxy.Create<IStore, FailingStore>(),
+            Store = DispatchProxy.Create<IKeyReader, FailingStore>(),
         };
-        return Encoding.Latin1.GetString(_evaluator.Evaluate(command, keys));
+        return Encoding.Latin1.GetString(_evaluator.Execute(command, keys).Reply!);
+    }
+
+    private LuaSandbox Sandbox()
+    {
+        return FieldOf<LuaSandbox>(FieldOf<ScriptCommands>(_evaluator));
+
+        static T FieldOf<T>(object owner) =>
+            owner
+                .GetType()
+                .GetFields(BindingFlags.Instance | BindingFlags.NonPublic)
+                .Select(field => field.GetValue(owner))
+                .OfType<T>()
+                .Single();
     }
 
     private async Task<string> RunInTimeAsync(string script)

@@ -1,9 +1,12 @@
 using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
-using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Protocol;
-using Diststore.Server.Redis.Scripts;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+using Diststore.Redis.Scripts;
+using Diststore.Server.Redis.Handlers;
+using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
@@ -59,11 +62,33 @@ public sealed class ScriptTests
     }
 
     [Fact]
+    public async Task Each_session_command_works_in_a_script_or_is_not_allowed_there()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        List<string> others = [];
+        foreach (SessionCommand command in SessionCommands.Table.All.OfType<SessionCommand>())
+        {
+            string arguments = string.Concat(Enumerable.Repeat(" 0", Math.Abs(command.Arity) - 1));
+            string reply = await AskInTimeAsync(
+                client,
+                Eval("redis.call(unpack(ARGV)) return ARGV[1]", $"0 {command.Name}{arguments}")
+            );
+            if (!reply.Contains("not allowed from script", StringComparison.Ordinal))
+            {
+                others.Add(reply == command.Name ? reply : $"{command.Name}: {reply}");
+            }
+        }
+
+        Assert.Equal(["echo", "ping", "select", "time", "wait"], others.Order());
+    }
+
+    [Fact]
     public void Hostile_scripts_end_with_their_reason_and_change_nothing()
     {
-        var evaluator = new CommandEvaluator();
+        var evaluator = new CommandEngine();
         var store = new MemoryStore(Guid.NewGuid(), new TestTime());
-        var keys = new KeySpace([], default, TimeProvider.System, new Random(0)) { Store = store };
+        var keys = new KeySpace([], default, TimeProvider.System, new Random(0)) { Store = store.OpenSnapshot() };
 
         foreach ((string script, string reason) in HostileScripts.All)
         {
@@ -72,14 +97,16 @@ public sealed class ScriptTests
             Assert.DoesNotContain("internal error", reply, StringComparison.Ordinal);
         }
 
-        Assert.All(keys.Changes, static entry => Assert.True(InternalKeys.IsInternal(entry.Key)));
+        Assert.All(keys.Commit(), static entry => Assert.True(InternalKeys.IsInternal(entry.Key)));
         Assert.Equal(":1\r\n", Run(Count));
 
         string Run(string script)
         {
             byte[][] arguments = ["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), [(byte)'1'], [(byte)'k']];
-            keys.BeginCommand();
-            byte[] reply = evaluator.Evaluate(new Command(arguments, ["k"], Scope: new ScriptScope(0, "")), keys);
+            keys.BeginCommand(Command.MaxBytes);
+            byte[] reply = evaluator
+                .Execute(new ClientCommand(arguments, ["k"], Scope: new KeyScope(0, "")), keys)
+                .Reply!;
             return Encoding.UTF8.GetString(reply);
         }
     }
@@ -229,7 +256,7 @@ public sealed class ScriptTests
         using Wire client = await server.ConnectAsync();
         await client.AskAsync($"MSET {string.Join(' ', Enumerable.Range(0, 2500).Select(static i => $"k{i} 1"))}");
 
-        Assert.Equal("[:2500 :2 :2501]", await AskInTimeAsync(client, Eval(Script, "0")));
+        Assert.Equal("[:2500 :3 :2501]", await AskInTimeAsync(client, Eval(Script, "0")));
     }
 
     [Theory]
@@ -244,10 +271,10 @@ public sealed class ScriptTests
         var store = new MemoryStore(Guid.NewGuid(), new TestTime());
         var keys = new KeySpace([], default, new TestTime(), new Random(0))
         {
-            Store = store,
-            IsRedisQuotaReached = true,
+            Store = store.OpenSnapshot(),
+            IsQuotaReached = true,
         };
-        keys.BeginStep();
+
         keys.Put("own/a", [1]);
         keys.Put("other", [1]);
 
@@ -269,8 +296,12 @@ public sealed class ScriptTests
 
     private static string Evaluate(KeySpace keys, params string[] arguments)
     {
-        var command = new Command([.. arguments.Select(Encoding.UTF8.GetBytes)], [], Scope: new ScriptScope(0, "own/"));
-        return Encoding.UTF8.GetString(new CommandEvaluator().Evaluate(command, keys));
+        var command = new ClientCommand(
+            [.. arguments.Select(Encoding.UTF8.GetBytes)],
+            [],
+            Scope: new KeyScope(0, "own/")
+        );
+        return Encoding.UTF8.GetString(new CommandEngine().Execute(command, keys).Reply!);
     }
 
     private static string DigestOf(string script) => ScriptStore.DigestOf(Encoding.UTF8.GetBytes(script));

@@ -1,7 +1,7 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
+using Diststore.Redis.Scripts;
 using Diststore.Server.Limits;
-using Diststore.Server.Redis.Scripts;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Microsoft.Extensions.DependencyInjection;
@@ -50,10 +50,11 @@ public sealed class SetupCommandTests
     [Fact]
     public async Task They_run_behind_a_command_that_has_failed_and_other_commands_do_not()
     {
-        await using TestServer server = await TestServer.StartAsync(store: static node => new SlowStore(node)
+        var time = new TestTime { Runs = true };
+        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
         {
-            OnWrite = run =>
-                node.WriteAsync(run.Commands![0].Keys is ["fails"] ? run with { Commands = null } : run).AsTask(),
+            OnWrite = async request =>
+                request.ListKeys() is ["fails"] ? SlowStore.RefuseForGood(time) : await node.WriteAsync(request),
         });
         using Wire client = await server.ConnectAsync();
         await client.AskAsync("HELLO 3");

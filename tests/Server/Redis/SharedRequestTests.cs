@@ -2,7 +2,7 @@ using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
-using Diststore.Server.Redis.Commands;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -18,8 +18,8 @@ public sealed class SharedRequestTests : IAsyncLifetime
 
     private readonly TestTime _time = new();
     private readonly TaskCompletionSource _firstMayEnd = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly List<Transaction> _requests = []; // without the first one; guarded by itself
-    private Func<Transaction, Task<WriteResult>> _write = null!;
+    private readonly List<CommandRequest> _requests = []; // without the first one; guarded by itself
+    private Func<CommandRequest, Task<WriteResult>> _write = null!;
     private TestServer _server = null!;
     private Backend _backend = null!;
 
@@ -36,7 +36,7 @@ public sealed class SharedRequestTests : IAsyncLifetime
         _ = SendAsync("SET first 1");
         await isFirstSent.Task.WaitAsync(Eventually.Timeout);
 
-        async Task<WriteResult> OnWriteAsync(Transaction request)
+        async Task<WriteResult> OnWriteAsync(CommandRequest request)
         {
             if (isFirstSent.TrySetResult())
             {
@@ -64,15 +64,15 @@ public sealed class SharedRequestTests : IAsyncLifetime
         string[] replies = await Task.WhenAll(runs);
 
         Assert.Equal([":1 :2", "-ERR", ":3 $1"], replies);
-        Assert.Equal([2, 1, 2], Assert.Single(_requests).RunLengths!);
+        Assert.Equal([2, 1, 2], Assert.Single(_requests).Pipelines.Select(static pipeline => pipeline.Length));
     }
 
     [Fact]
     public async Task A_long_run_has_a_request_of_its_own_and_holds_up_no_other()
     {
         var never = new TaskCompletionSource<WriteResult>();
-        _write = request => request.RunLengths is null ? never.Task : Node.WriteAsync(request).AsTask();
-        Task<string> longRun = SendAsync($"SET long {new string('x', RunSender.MaxSharedBytes)}");
+        _write = request => request.ListKeys() is ["long"] ? never.Task : Node.WriteAsync(request).AsTask();
+        Task<string> longRun = SendAsync($"SET long {new string('x', PipelineCoalescer.MaxBytes)}");
         Task<string> shortRun = SendAsync("INCR n");
         _firstMayEnd.SetResult();
 
@@ -84,7 +84,7 @@ public sealed class SharedRequestTests : IAsyncLifetime
     public async Task A_request_that_hangs_holds_up_the_next_one_only_briefly()
     {
         Task<string> run = SendAsync("INCR n");
-        await _time.FireAsync(RunSender.MaxCollectTime);
+        await _time.FireAsync(PipelineCoalescer.MaxCollectTime);
 
         Assert.Equal(":1", await run);
     }
@@ -127,7 +127,7 @@ public sealed class SharedRequestTests : IAsyncLifetime
     public async Task A_run_that_the_batch_has_cut_off_goes_into_a_new_request()
     {
         await Node.WriteAsync(new Write("large", new byte[Command.MaxBytes]));
-        Task<string>[] runs = [SendAsync("INCR a", "GET large", "INCR a"), SendAsync("INCR b")];
+        Task<string>[] runs = [SendAsync("INCR a", "GETDEL large", "INCR a"), SendAsync("INCR b")];
         _firstMayEnd.SetResult();
 
         string[] replies = await Task.WhenAll(runs);
@@ -194,24 +194,23 @@ public sealed class SharedRequestTests : IAsyncLifetime
         string[] replies = await Task.WhenAll(runs);
 
         Assert.Equal([expected, ":1"], replies);
-        Assert.Single(_requests, static request => request.HasScript && !request.IsWithdrawn);
+        Assert.Single(_requests, static request =>
+            request.HasScript && request.IdempotencyToken!.Attempt != Attempt.Fence
+        );
     }
 
     [Fact]
-    public async Task Each_run_gets_the_times_of_its_own_commands()
+    public async Task The_pipeline_of_a_slow_client_has_a_request_of_its_own()
     {
-        _write = async request =>
-        {
-            WriteResult result = await Node.WriteAsync(request);
-            TimeSpan[] times = [.. request.Commands!.Select(static (_, index) => TimeSpan.FromTicks(index))];
-            return result with { Run = result.Run! with { Times = times } };
-        };
-        Task<RunOutcome> first = _backend.Runs.SendAsync([Parse("INCR a")], mayWrite: true);
-        Task<RunOutcome> second = _backend.Runs.SendAsync([Parse("INCR a"), Parse("INCR b")], mayWrite: true);
-        _firstMayEnd.SetResult();
+        Task<string> quick = SendAsync("INCR quick");
 
-        Assert.Equal([0L], (await first).Result!.Times!.Select(static time => time.Ticks));
-        Assert.Equal([1L, 2L], (await second).Result!.Times!.Select(static time => time.Ticks));
+        await _backend
+            .Sender.WriteAsync([TestCommands.Parse("INCR slow")], expectedCost: KeySpace.MaxTime)
+            .WaitAsync(Eventually.Timeout);
+
+        Assert.Equal(["slow"], Assert.Single(_requests).ListKeys());
+        _firstMayEnd.SetResult();
+        Assert.Equal(":1", await quick);
     }
 
     private Task<string> SendAsync(params string[] commands) => SendAsync(commands, CancellationToken.None);
@@ -219,21 +218,13 @@ public sealed class SharedRequestTests : IAsyncLifetime
     // Returns the first word of each reply, or of the run's error.
     private async Task<string> SendAsync(string[] commands, CancellationToken clientGone)
     {
-        RunOutcome outcome = await _backend
-            .Runs.SendAsync([.. commands.Select(Parse)], mayWrite: true, clientGone: clientGone)
+        PipelineOutcome outcome = await _backend
+            .Sender.WriteAsync([.. commands.Select(TestCommands.Parse)], clientGone: clientGone)
             .WaitAsync(Eventually.Timeout, CancellationToken.None);
-        return outcome.Failure?.Code ?? string.Join(' ', outcome.Result!.Replies.Select(FirstWord));
+        return outcome.Failure?.Code
+            ?? string.Join(' ', outcome.Result!.Results.Select(static result => FirstWord(result.Reply)));
 
         static string FirstWord(byte[]? reply) =>
             reply is null ? "lost" : Encoding.Latin1.GetString(reply).Split(' ', '\r')[0];
-    }
-
-    private static Command Parse(string command)
-    {
-        string[] words = command.Split(' ');
-        byte[][] arguments = Array.ConvertAll(words, Encoding.ASCII.GetBytes);
-        CommandInfo info = CommandTable.Find(arguments[0])!;
-        Assert.Null(info.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys));
-        return info.ToCommand(arguments, keys, protocol: 2, new ScriptScope(Database: 0, AllowedPrefix: ""));
     }
 }

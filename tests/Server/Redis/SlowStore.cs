@@ -3,6 +3,8 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests.Redis;
 
@@ -19,7 +21,12 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     public Func<ListQuery, Task?>? BeforeList { get; init; }
 
     /// <summary>Gets all runs but those that only fetch a position.</summary>
-    public Func<Transaction, Task<WriteResult>>? OnWrite { get; init; }
+    public Func<CommandRequest, Task<WriteResult>>? OnWrite { get; init; }
+
+    public Func<CommandRequest, Task<QueryResult>>? OnQuery { get; init; }
+
+    /// <summary>Called before each call that reads whole entries.</summary>
+    public Action? BeforeRead { get; init; }
 
     public Func<CancellationToken, Task>? BeforeWrite { get; init; }
 
@@ -29,6 +36,13 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
 
     public RedisLocations Locate() => Locations ?? node.Locate();
 
+    /// <summary>Returns a refusal, and moves the port's clock so that the sender gives up.</summary>
+    public static WriteResult RefuseForGood(TestTime portTime)
+    {
+        portTime.Advance(ClusterCalls.MaxWait);
+        return new WriteResult(WriteOutcome.Unavailable, Version: default, Node: "", "no master");
+    }
+
     public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
     {
         await (BeforeList?.Invoke(query) ?? Task.CompletedTask);
@@ -36,26 +50,34 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     }
 
     public async ValueTask<WriteResult> WriteAsync(
-        Transaction transaction,
+        PrimaryRequest request,
         CancellationToken cancellationToken = default
     )
     {
         await (BeforeWrite?.Invoke(cancellationToken) ?? Task.CompletedTask);
-        return OnWrite is null || transaction.IdempotencyToken is { Position: null }
-            ? await node.WriteAsync(transaction, cancellationToken)
-            : await OnWrite(transaction);
+        return OnWrite is null || request.IdempotencyToken is { Position: null }
+            ? await node.WriteAsync(request, cancellationToken)
+            : await OnWrite((CommandRequest)request);
     }
+
+    public ValueTask<QueryResult> QueryAsync(CommandRequest request) =>
+        OnQuery is null ? node.QueryAsync(request) : new(OnQuery(request));
 
     public ValueTask<ReadResult> GetAsync(
         string key,
         ReadOptions options = default,
         CancellationToken cancellationToken = default
-    ) => node.GetAsync(key, options, cancellationToken);
+    )
+    {
+        BeforeRead?.Invoke();
+        return node.GetAsync(key, options, cancellationToken);
+    }
 
-    public ValueTask<MultiGetResult> ReadManyAsync(
-        MultiGetRequest query,
-        CancellationToken cancellationToken = default
-    ) => node.ReadManyAsync(query, cancellationToken);
+    public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default)
+    {
+        BeforeRead?.Invoke();
+        return node.ReadManyAsync(query, cancellationToken);
+    }
 
     public ValueTask<PrefixDeleteResult> DeleteAsync(
         PrefixDelete asked,

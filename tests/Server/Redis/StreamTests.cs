@@ -1,10 +1,11 @@
 using System.Text;
 using System.Text.RegularExpressions;
 using Diststore.Core.Model.Entries;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+using Diststore.Redis.Types;
 using Diststore.Server.Formats;
-using Diststore.Server.Redis.Blocking;
-using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Streams;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
@@ -14,7 +15,6 @@ namespace Diststore.Server.Tests.Redis;
 public sealed class StreamTests
 {
     private const int SmallPageBytes = 64;
-    private const string MediaType = "application/vnd.diststore.stream";
 
     private readonly Dictionary<string, KeyState> _stored = [];
     private string[] _written = [];
@@ -26,7 +26,7 @@ public sealed class StreamTests
 
         byte[] value = _stored["s"].Value!;
         string zeroId = "10" + new string('0', 32);
-        Assert.Equal(MediaType, _stored["s"].Head!.ContentType);
+        Assert.Equal(new ValueFormat(Type: 5, ContentType: null, Length: 1), _stored["s"].Head!.Format);
         Assert.Equal(
             "00000001"
                 + "1000000000000000010000000000000002"
@@ -117,7 +117,7 @@ public sealed class StreamTests
     public void A_blocked_read_resolves_the_dollar_once_and_outlasts_another_type()
     {
         At(1, "XADD s 5 f v");
-        Command first = CommandOf("XREAD BLOCK 0 STREAMS s none $ $") with { AttemptId = "attempt" };
+        ClientCommand first = TestCommands.Parse("XREAD BLOCK 0 STREAMS s none $ $") with { AttemptId = "attempt" };
 
         byte[][] next = NothingFound.Read(Evaluate(2, first))!;
 
@@ -149,7 +149,7 @@ public sealed class StreamTests
     [Fact]
     public async Task Workers_get_a_part_of_a_backlog_that_exceeds_the_limit_of_a_reply()
     {
-        const int Entries = (CommandEvaluator.MaxReplyBytes >> 20) + 1;
+        const int Entries = (RespWriter.MaxReplyBytes >> 20) + 1;
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string large = new('x', 1 << 20);
@@ -205,11 +205,7 @@ public sealed class StreamTests
         using Wire client = await server.ConnectAsync();
         await client.SendAsync(Enumerable.Range(1, 50).Select(static i => $"XADD s {i} f v"));
         await client.SendAsync("SET other x", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >");
-        Assert.StartsWith(
-            $"{MediaType}; length=50; tree=",
-            (await server.Node.GetAsync("s")).Entry!.ContentType,
-            StringComparison.Ordinal
-        );
+        Assert.True((await server.Node.GetAsync("s")).Entry!.Format is { Length: 50, Tree: not null });
 
         await client.SendAsync("XTRIM s MAXLEN 0", "COPY s copy", "XACK s g 1", "RENAME s renamed");
 
@@ -251,7 +247,7 @@ public sealed class StreamTests
     [InlineData("XINFO STREAM a FULL", "a")]
     [InlineData("XGROUP HELP", "")]
     public void The_keys_are_found_for_the_check_of_a_token(string command, string expected) =>
-        Assert.Equal(expected, string.Join(' ', CommandOf(command).Keys));
+        Assert.Equal(expected, string.Join(' ', TestCommands.Parse(command).Keys));
 
     [Fact]
     public async Task Workers_can_start_and_drain_a_stream_in_a_full_store()
@@ -264,33 +260,13 @@ public sealed class StreamTests
         );
         using Wire client = await server.ConnectAsync();
         await client.SendAsync("XADD s 1 f v", "XADD s 2 f v");
-        await client.AskAsync($"SET cache {new string('x', 91_000)}");
+        await client.AskAsync($"SET cache {new string('x', 100_000)}");
         const string Draining =
             "XGROUP CREATE s g 0|XREADGROUP GROUP g a STREAMS s >|XCLAIM s g b 0 1|XAUTOCLAIM s g b 0 -|XACK s g 1|"
             + "XDEL s 1|XTRIM s MAXLEN 0|XGROUP DESTROY s g";
 
         Assert.StartsWith("-OOM ", await client.AskAsync("XADD s 3 f v"), StringComparison.Ordinal);
         Assert.DoesNotContain(await client.SendAsync(Draining.Split('|')), static reply => reply[0] == '-');
-    }
-
-    [Theory]
-    [InlineData("0000000000000000")] // no state
-    [InlineData("00000000" + "00000001010000")] // a state without its numbers
-    [InlineData("00000000" + "00000001010003010100")] // a state without its ids
-    public async Task Malformed_bytes_are_an_error_also_in_a_script(string hex)
-    {
-        await using TestServer server = await TestServer.StartAsync();
-        using Wire client = await server.ConnectAsync();
-        await server.Node.WriteAsync(Transaction.Of(new Write("s", Convert.FromHexString(hex), MediaType)));
-
-        string[] replies = await client.SendAsync(
-            "XRANGE s - +",
-            "XADD s * f v",
-            "EVAL return(redis.call('xinfo','groups','s')) 0"
-        );
-
-        Assert.All(replies, static reply => Assert.StartsWith("-ERR ", reply, StringComparison.Ordinal));
-        Assert.Equal(":1", await client.AskAsync("DEL s"));
     }
 
     [Fact]
@@ -339,31 +315,22 @@ public sealed class StreamTests
         );
     }
 
-    private static Command CommandOf(string text)
-    {
-        byte[][] arguments = Array.ConvertAll(text.Split(' '), Encoding.ASCII.GetBytes);
-        CommandInfo info = CommandTable.Find(arguments[0])!;
-        Assert.Null(info.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys));
-        return info.ToCommand(arguments, keys, protocol: 2);
-    }
-
     // Evaluates a command in a batch of its own, at a time of the primary's clock. Returns the lines of its reply.
     private string At(long unixMilliseconds, string command) =>
-        Encoding.ASCII.GetString(Evaluate(unixMilliseconds, CommandOf(command))).ReplaceLineEndings(" ").TrimEnd();
+        Encoding
+            .ASCII.GetString(Evaluate(unixMilliseconds, TestCommands.Parse(command)))
+            .ReplaceLineEndings(" ")
+            .TrimEnd();
 
     private byte[] Evaluate(long unixMilliseconds, Command command)
     {
         var time = new TestTime();
         var keys = new KeySpace(_stored, DateTimeOffset.FromUnixTimeMilliseconds(unixMilliseconds), time, new Random(1))
         {
-            Store = new MemoryStore(Guid.Empty, time),
+            Store = new MemoryStore(Guid.Empty, time).OpenSnapshot(),
         };
-        byte[] reply = new CommandEvaluator().Evaluate(command, keys);
-        _written = [.. keys.Changes.Select(static entry => entry.Key)];
-        foreach (Entry entry in keys.Changes)
-        {
-            _stored[entry.Key] = KeyState.Of(entry);
-        }
+        byte[] reply = new CommandEngine().Execute(command, keys).Reply!;
+        _written = [.. keys.Commit().Select(static entry => entry.Key)];
 
         return reply;
     }

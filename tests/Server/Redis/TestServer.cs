@@ -6,11 +6,11 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
 using Diststore.Server.Connections.Tls;
 using Diststore.Server.Http;
 using Diststore.Server.Redis;
-using Diststore.Server.Redis.Blocking;
-using Diststore.Server.Redis.Commands;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Settings;
 using Diststore.Tests.Common;
@@ -31,6 +31,8 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
 
     public Node Node => node;
 
+    public MemoryStore Stored => stored;
+
     public TestLog Log => log;
 
     public IServiceProvider Services => app.Services;
@@ -50,7 +52,8 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
         TimeProvider? portTime = null,
         Uri? announced = null,
         TimeProvider? nodeTime = null,
-        int pageBytes = 4096
+        int pageBytes = 4096,
+        Func<IStore, IStore>? disk = null
     )
     {
         TimeProvider time = nodeTime ?? TimeProvider.System;
@@ -58,22 +61,23 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
         var usual = new NodeSettings
         {
             Name = Name,
-            Commands = new CommandEvaluator(pageBytes),
+            Commands = new CommandEngine(pageBytes),
             CommandThread = new CommandThread(time, onStuck: Environment.FailFast),
+            NewQueryThread = () => new CommandThread(time),
         };
+        var log = new TestLog();
         var memory = new MemoryStore(Guid.NewGuid(), time);
         Node node = transport.Node = new Node(
             settings?.Invoke(usual) ?? usual,
-            memory,
+            disk?.Invoke(memory) ?? memory,
             transport,
             new NodeScheduler(),
             time,
             new Random(),
-            NullLogger<Node>.Instance
+            new Logger<Node>(new LoggerFactory([log]))
         );
         node.Start();
 
-        var log = new TestLog();
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore();
         builder.Logging.AddProvider(log);
@@ -110,19 +114,24 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
     /// <summary>Returns the ids of the stored receipts.</summary>
     public async Task<string[]> ReceiptsAsync()
     {
-        var scan = new HeadScan(InternalKeys.DueRow(Receipts.TreeId), After: null, ListQuery.MaxLimit, int.MaxValue);
+        var scan = new HeadScan(UnackedPops.KeyOf(""), After: null, ListQuery.MaxLimit, int.MaxValue);
         return [.. (await stored.ScanHeadsAsync(scan)).Heads.Select(row => row.Key[scan.Prefix.Length..])];
     }
 
     /// <summary>Runs a command in database 0 as another process would, so the ports know nothing of it.</summary>
     public async Task RunElsewhereAsync(string text, string? attemptId = null)
     {
-        byte[][] arguments = Array.ConvertAll(text.Split(' '), Encoding.Latin1.GetBytes);
-        CommandInfo info = CommandTable.Find(arguments[0])!;
-        info.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys);
-        Command command = info.ToCommand(arguments, keys, protocol: 2) with { AttemptId = attemptId };
-        WriteResult result = await node.WriteAsync(Transaction.OfRun([command], token: null, Command.MaxBytes));
-        Assert.NotEqual((byte)'-', result.Run!.Replies[0]![0]);
+        Command command = TestCommands.Parse(text) with { AttemptId = attemptId };
+        WriteResult result = await node.WriteAsync(
+            new CommandRequest(
+                [
+                    [command],
+                ],
+                MaxBytes: Backend.MaxValueBytes
+            )
+        );
+        CommandResult evaluated = result.Pipelines![0].Results[0];
+        Assert.NotEqual(CommandStatus.Error, evaluated.Status);
     }
 
     public async ValueTask DisposeAsync()

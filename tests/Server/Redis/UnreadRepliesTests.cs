@@ -3,7 +3,7 @@ using System.Net.Sockets;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
 using Diststore.Server.Redis;
-using Diststore.Server.Redis.Protocol;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Microsoft.AspNetCore.Connections.Features;
@@ -94,11 +94,12 @@ public sealed class UnreadRepliesTests
         int scans = 0;
         await using TestServer server = await TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
         {
-            BeforeList = _ =>
+            // Answers one command at a time, as the primary does with slow queries.
+            OnQuery = request =>
             {
                 scans++;
                 _time.Advance(TimeSpan.FromMilliseconds(100));
-                return null;
+                return node.QueryAsync(request with { Pipelines = [request.Pipelines[0][..1]] }).AsTask();
             },
         });
         MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();

@@ -1,5 +1,7 @@
 using System.Net;
 using Diststore.Core.Replication;
+using Diststore.Redis;
+using Diststore.Redis.Types;
 using Diststore.Server.Settings;
 using Diststore.Silo.Settings;
 using Diststore.Tests.Common;
@@ -315,6 +317,7 @@ public sealed class SettingsTests
             Version = read.Version,
             Commands = read.Commands,
             CommandThread = read.CommandThread,
+            NewQueryThread = read.NewQueryThread,
             ClusterKeys = read.ClusterKeys,
         };
         Assert.Equal(expected, read);

@@ -74,14 +74,18 @@ public sealed class CommandClock(TimeProvider time)
         ScriptTime = TimeSpan.Zero;
     }
 
-    /// <summary>Runs a read of the store without counting its time.</summary>
-    internal T WaitForDisk<T>(Func<T> read)
+    /// <summary>Runs a read of the store. If <paramref name="isCounted"/> is true, its processor time counts.</summary>
+    internal T WaitForDisk<T>(Func<T> read, bool isCounted)
     {
         Read();
         _isWaitingForDisk = true;
         T result = read();
         _isWaitingForDisk = false;
-        _readAt = time.GetTimestamp();
+        if (!isCounted)
+        {
+            _readAt = time.GetTimestamp();
+        }
+
         return result;
     }
 }

@@ -6,13 +6,13 @@ namespace Diststore.Core.Model.Entries;
 /// </summary>
 /// <param name="Key">The key, see <see cref="KeyRules"/>.</param>
 /// <param name="Value">The value; <see langword="null"/> for a tombstone.</param>
-/// <param name="ContentType">The media type of the value.</param>
+/// <param name="Format">The format of the value.</param>
 /// <param name="Version">The log position of the write; zero for a local-only entry.</param>
 /// <param name="ExpiresAt">When the entry expires, by the primary's clock. Never compare it with another clock.</param>
 public sealed record Entry(
     string Key,
     byte[]? Value,
-    string? ContentType,
+    ValueFormat Format,
     LogPosition Version,
     DateTimeOffset? ExpiresAt = null
 )
@@ -25,25 +25,14 @@ public sealed record Entry(
     /// <summary>True if this entry marks a deleted key.</summary>
     public bool IsTombstone => Value is null;
 
-    /// <summary>
-    /// Returns the interned instance of a media type if there is one, and otherwise the argument. Media types that are
-    /// string literals in the code are interned. Many entries then share one string, which saves memory.
-    /// </summary>
-    public static string? SharedContentType(string? contentType)
-    {
-        if (contentType is null)
-        {
-            return null;
-        }
-
-        return string.IsInterned(contentType) ?? contentType;
-    }
-
     /// <summary>Returns whether the entry has expired at a time of the primary's clock.</summary>
     public bool HasExpired(DateTimeOffset now) => ExpiresAt is { } expiresAt && expiresAt <= now;
 
     /// <summary>The approximate memory of this entry, in bytes.</summary>
-    public int SizeBytes => OverheadBytes + (sizeof(char) * Key.Length) + (Value?.Length ?? 0);
+    public int SizeBytes => SizeOfKey(Key) + (Value?.Length ?? 0);
+
+    /// <summary>Returns the approximate memory of an entry without its value, in bytes.</summary>
+    internal static int SizeOfKey(string key) => OverheadBytes + (sizeof(char) * key.Length);
 
     /// <summary>The version as an entity tag (RFC 9110, section 8.8.3), with quotes.</summary>
     public string ETag => _etag ??= $"\"{Version}\"";
@@ -53,7 +42,7 @@ public sealed record Entry(
         other is not null
         && Key == other.Key
         && Version == other.Version
-        && ContentType == other.ContentType
+        && Format == other.Format
         && ExpiresAt == other.ExpiresAt
         && IsTombstone == other.IsTombstone
         && Value.AsSpan().SequenceEqual(other.Value);

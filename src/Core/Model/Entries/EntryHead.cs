@@ -5,7 +5,7 @@ namespace Diststore.Core.Model.Entries;
 /// <param name="Version">The log position of the write.</param>
 /// <param name="IsTombstone">True if this marks a deleted key.</param>
 /// <param name="ValueBytes">The length of the value in bytes; 0 for a tombstone.</param>
-/// <param name="ContentType">The media type of the value.</param>
+/// <param name="Format">The format of the value.</param>
 /// <param name="ExpiresAt">When the entry expires, by the primary's clock.</param>
 [GenerateSerializer, Immutable, Alias("diststore.entryhead")]
 public sealed record EntryHead(
@@ -13,7 +13,7 @@ public sealed record EntryHead(
     [property: Id(1)] LogPosition Version,
     [property: Id(2)] bool IsTombstone,
     [property: Id(3)] int ValueBytes,
-    [property: Id(4)] string? ContentType,
+    [property: Id(4)] ValueFormat Format,
     [property: Id(5)] DateTimeOffset? ExpiresAt
 )
 {
@@ -25,7 +25,7 @@ public sealed record EntryHead(
             entry.Version,
             entry.IsTombstone,
             entry.Value?.Length ?? 0,
-            entry.ContentType,
+            entry.Format,
             entry.ExpiresAt
         );
     }
@@ -34,5 +34,5 @@ public sealed record EntryHead(
     public bool HasExpired(DateTimeOffset now) => ExpiresAt is { } expiresAt && expiresAt <= now;
 
     /// <summary>The approximate size of this head in memory and in a listing, in bytes.</summary>
-    public int SizeBytes => Entry.OverheadBytes + (sizeof(char) * Key.Length) + (ContentType?.Length ?? 0);
+    public int SizeBytes => Entry.SizeOfKey(Key) + (Format.ContentType?.Length ?? 0);
 }

@@ -22,7 +22,7 @@ internal static class IntegerValue
         sum = 0;
         if (state.Live is { } head)
         {
-            bool isInteger = head.ValueBytes <= MaxBytes && TryParse(state.Value, out sum);
+            bool isInteger = head is { Format.Type: 0, ValueBytes: <= MaxBytes } && TryParse(state.Value, out sum);
             if (!isInteger)
             {
                 return "the value is no whole number in decimal text, of signed 64 bits";

@@ -25,13 +25,13 @@ public static class InternalKeys
     /// <summary>The lowest key that is not internal.</summary>
     public const string FirstUserKey = "\u0001";
 
-    /// <summary>The beginning of the rows that hold Redis scripts, and lists of them.</summary>
+    /// <summary>The beginning of the rows that hold scripts, and lists of them.</summary>
     public const string ScriptPrefix = "\0l";
 
     private const string RecordPrefix = "\0r";
     private const string ShortRecordPrefix = "\0s";
     private const string PagePrefix = "\0p";
-    private const string DueRowPrefix = "\0d";
+    private const string TaskPrefix = "\0d";
 
     // Short-lived records use a shorter hash to save space. There can be millions of such records, and the store keeps
     // each row key twice: in the record's row and in the change index.
@@ -89,31 +89,24 @@ public static class InternalKeys
     /// <summary>Returns whether a key is that of a page. Pages count toward the quota.</summary>
     public static bool IsPage(string key) => HasPrefix(key, PagePrefix);
 
-    /// <summary>
-    /// Returns the key of a due row: work on a tree that the primary does in steps. The row's expiry time says when.
-    /// </summary>
-    /// <param name="treeId">The tree.</param>
-    /// <param name="work">The name of the work; empty for the deletion of a dropped tree.</param>
-    public static string DueRow(string treeId, string work = "") => $"{DueRowPrefix}{treeId}/{work}";
+    /// <summary>Returns the key of a <see cref="DeferredTask"/>.</summary>
+    public static string OfTask(TaskKind kind, string id) => $"{TaskPrefix}{(int)kind}{id}";
 
-    /// <summary>Returns the arguments of <see cref="DueRow"/>.</summary>
-    public static (string TreeId, string Work) ReadDueRow(string key)
-    {
-        int slash = key.IndexOf('/', StringComparison.Ordinal);
-        return (key[DueRowPrefix.Length..slash], key[(slash + 1)..]);
-    }
+    /// <summary>Returns the id in the key of a task.</summary>
+    public static string TaskIdOf(string key) => key[(TaskPrefix.Length + 1)..];
 
-    /// <summary>Returns whether a key is that of a <see cref="DueRow"/>.</summary>
-    public static bool IsDueRow(string key) => HasPrefix(key, DueRowPrefix);
+    /// <summary>Returns the kind in the key of a task; <see cref="TaskKind.None"/> for any other key.</summary>
+    public static TaskKind TaskKindOf(string key) =>
+        HasPrefix(key, TaskPrefix) ? (TaskKind)(key[TaskPrefix.Length] - '0') : TaskKind.None;
 
     /// <summary>
-    /// Returns whether the digest of a store covers a key: all keys of users, pages, due rows and scripts. Each master
+    /// Returns whether the digest of a store covers a key: all keys of users, pages, tasks and scripts. Each master
     /// purges idempotency records at its own time, so the digest cannot cover those.
     /// </summary>
     public static bool IsInDigest(string key) =>
-        !IsInternal(key) || IsPage(key) || IsDueRow(key) || HasPrefix(key, ScriptPrefix);
+        !IsInternal(key) || IsPage(key) || HasPrefix(key, TaskPrefix) || HasPrefix(key, ScriptPrefix);
 
-    /// <summary>Returns a key as messages name it. A page is named with the id in its root's media type.</summary>
+    /// <summary>Returns a key as messages name it. A page is named with the id of its tree.</summary>
     public static string NameOf(string key)
     {
         if (IsPage(key))

@@ -4,9 +4,9 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Model.Entries;
 
 /// <summary>
-/// The entries that the Redis commands of a batch work on: the stored entries, overlaid with the changes so far. An
-/// entry that was not read ahead is read on demand. Only one batch is under way, so the store stands still meanwhile.
-/// Methods throw <see cref="WorkLimitException"/> if the current command exceeds a limit, and
+/// The entries that a batch or a query works on: one state of the store, overlaid with the changes so far. An entry
+/// that was not read ahead is read on demand, and an expired one gets a tombstone. Methods throw
+/// <see cref="WorkLimitException"/> or <see cref="TooCostlyException"/> if the current command exceeds a limit, and
 /// <see cref="StoreFailedException"/> if the store cannot be read. Not thread-safe.
 /// </summary>
 public sealed class KeySpace
@@ -20,28 +20,36 @@ public sealed class KeySpace
     /// <summary>The time that one command or transaction may take, see <see cref="CommandClock"/>.</summary>
     public static readonly TimeSpan MaxTime = TimeSpan.FromSeconds(1);
 
+    /// <summary>The <see cref="Work"/> up to which a query is cheap: about a quarter of a millisecond.</summary>
+    public const int CheapWork = 256 << 10;
+
+    /// <summary>
+    /// The <see cref="Work"/> of a look-up in memory, besides that for the bytes of its key and value.
+    /// </summary>
+    public const int LookupWork = 512;
+
+    private const int WorkBetweenClockReadings = 16 << 10;
+
     // Copying a value in memory costs about a sixteenth of reading or writing it.
     private const int CopyCostDivisor = 16;
 
     // The placeholder for the version of a changed key. The key gets its real version at the end of the batch.
     private static readonly LogPosition PendingVersion = new(long.MaxValue, long.MaxValue);
 
-    private readonly Dictionary<string, KeyState> _stored;
     private readonly Dictionary<string, Change> _changed = [];
-    private readonly List<string> _newTrees = [];
-    private readonly List<Message> _messages = [];
 
-    // The steps that have begun, the outermost first. Only the first _stepCount are open; the others wait for reuse.
-    private readonly List<Step> _steps = [];
-    private int _stepCount;
+    // The savepoints, the outermost first. Only the first _savepointCount are open; the others wait for reuse.
+    private readonly List<Savepoint> _savepoints = [];
+    private int _savepointCount;
     private int _commandNumber;
     private int _idCount;
+    private long _workAtClockReading;
     private long _readBytes; // by the current command
     private long _writtenBytes; // by the current command
 
     internal KeySpace(Dictionary<string, KeyState> stored, DateTimeOffset now, TimeProvider time, Random random)
     {
-        _stored = stored;
+        Stored = stored;
         Now = now;
         Clock = new CommandClock(time);
         Clock.Restart();
@@ -54,17 +62,19 @@ public sealed class KeySpace
     /// <summary>Measures the time of the current command.</summary>
     public CommandClock Clock { get; }
 
-    /// <summary>The source of chance, for commands that are not <see cref="CommandWork.Light"/>.</summary>
+    /// <summary>The random number generator, for commands that are not <see cref="CommandWork.Light"/>.</summary>
     public Random Random { get; }
 
     /// <summary>The maximum length of a string, in bytes.</summary>
     public long MaxValueBytes { get; internal set; } = Command.MaxBytes;
 
+    /// <summary>True if the stored data has reached its quota.</summary>
+    public bool IsQuotaReached { get; internal init; }
+
     /// <summary>
-    /// True if the stored data has reached 90 % of its quota. Redis commands that store more are then refused, because
-    /// the last 10 % are reserved for HTTP writes.
+    /// The work of all commands so far. The unit is a byte that a simple loop handles, about a nanosecond.
     /// </summary>
-    public bool IsRedisQuotaReached { get; internal init; }
+    public long Work { get; private set; }
 
     /// <summary>A measure of the batch's work so far: the bytes that its commands have read and written.</summary>
     public long UsedBytes { get; private set; }
@@ -77,29 +87,45 @@ public sealed class KeySpace
     /// </summary>
     public bool HasRemovedElements { get; set; }
 
-    /// <summary>The objects that the evaluator has parsed from values, by key. They live as long as the batch.</summary>
+    /// <summary>The objects that the engine has parsed from values, by key. They live as long as the batch.</summary>
     public Dictionary<string, object> Parsed => field ??= [];
 
-    /// <summary>The store; null if all entries that the commands need were read ahead.</summary>
-    internal IStore? Store { get; init; }
+    /// <summary>The store; null if all entries that are needed were read ahead.</summary>
+    internal IKeyReader? Store { get; set; }
+
+    /// <summary>The state of each key that was read, without the changes that have no version yet.</summary>
+    internal Dictionary<string, KeyState> Stored { get; }
+
+    /// <summary>The <see cref="Work"/> above which the current command is too costly.</summary>
+    internal long MaxWork { get; set; } = long.MaxValue;
+
+    /// <summary>
+    /// The time limit for each command of a query; null in a batch. If it is below <see cref="MaxTime"/>, a command
+    /// that exceeds it is only too costly.
+    /// </summary>
+    internal TimeSpan? QueryTime { get; init; }
 
     /// <summary>The position of the batch's first entry. No other batch has it, so it makes ids unique.</summary>
     internal LogPosition FirstPosition { get; init; }
 
-    /// <summary>The final entry of each changed key, without its version.</summary>
-    internal IEnumerable<Entry> Changes => _changed.Values.Select(static change => change.Entry);
-
     /// <summary>The ids of the trees that commands have created.</summary>
-    internal IReadOnlyList<string> NewTrees => _newTrees;
+    internal List<string> NewTrees { get; } = [];
 
     /// <summary>The messages to publish after the commit.</summary>
-    internal IReadOnlyList<Message> Messages => _messages;
+    internal List<Message> Messages { get; } = [];
+
+    /// <summary>The keys that have got a tombstone because they had expired.</summary>
+    internal List<string> ExpiredKeys { get; } = [];
 
     /// <summary>Receives each key that is changed, except for internal rows; null to collect none.</summary>
     internal HashSet<string>? ChangedKeys { get; set; }
 
     /// <summary>Returns the entry of a key without its value; null if the key does not exist.</summary>
-    public EntryHead? Find(string key) => StateOf(key).Live;
+    public EntryHead? Find(string key)
+    {
+        CountWork(key.Length);
+        return StateOf(key).Live;
+    }
 
     /// <summary>Returns the version of the last change of a key, which may be a delete; zero without one.</summary>
     public LogPosition VersionOf(string key) => StateOf(key).Head?.Version ?? LogPosition.Zero;
@@ -107,15 +133,11 @@ public sealed class KeySpace
     /// <summary>Returns the value of a key; null if the key does not exist.</summary>
     public byte[]? ValueOf(string key)
     {
-        CheckTime();
-        KeyState state = StateOf(key);
-        if (state.Live is not null && state.Value is null)
-        {
-            state = Load(key);
-        }
-
-        UsedBytes += (state.Value?.Length ?? 0) / CopyCostDivisor;
-        return state.Value;
+        byte[]? value = StateOf(key, needsValue: true).Value;
+        int bytes = value?.Length ?? 0;
+        UsedBytes += bytes / CopyCostDivisor;
+        CountWork(LookupWork + bytes);
+        return value;
     }
 
     /// <summary>Returns the next existing keys with a prefix, in order, including the changes of the batch.</summary>
@@ -124,21 +146,19 @@ public sealed class KeySpace
     /// <param name="maxKeys">The limit for the stored keys of the page.</param>
     public HeadPage Scan(string prefix, string? after, int maxKeys)
     {
-        CheckTime();
-        var scan = new HeadScan(prefix, after, maxKeys, Command.MaxBytes);
-        HeadPage page = Clock.WaitForDisk(() => Store!.ScanHeads(scan));
-        foreach (EntryHead head in page.Heads)
+        CountWork(CheapWork + 1); // a scan can wait for the disk, so it is never cheap
+        var scan = new HeadScan(prefix, after, maxKeys, Command.MaxBytes, InternalKeys.IsInternal(prefix) ? null : Now);
+        HeadPage page = Clock.WaitForDisk(() => Store!.ScanHeads(scan), isCounted: true);
+        HashSet<string> known = [.. Stored.Keys.Concat(_changed.Keys).Where(IsInPage)];
+        if (known.Count == 0)
         {
-            _stored.TryAdd(head.Key, new KeyState(head, Value: null));
-            AddReadBytes(head.SizeBytes);
+            return page;
         }
 
-        // The time of a scan does not count, so its tombstones must. Otherwise a script could scan them for minutes.
-        int tombstones = page.ScannedRows - page.Heads.Length;
-        AddReadBytes(tombstones * Entry.OverheadBytes);
-
-        var keys = new SortedSet<string>(_stored.Keys.Concat(_changed.Keys).Where(IsInPage), KeyOrder.Instance);
-        return page with { Heads = [.. keys.Select(Find).OfType<EntryHead>()] };
+        IEnumerable<EntryHead> headers = page
+            .Heads.Where(header => !known.Contains(header.Key))
+            .Concat(known.Select(Find).OfType<EntryHead>());
+        return page with { Heads = [.. headers.OrderBy(static header => header.Key, KeyOrder.Instance)] };
 
         bool IsInPage(string key) =>
             key.StartsWith(prefix, StringComparison.Ordinal)
@@ -147,9 +167,27 @@ public sealed class KeySpace
             && (page.Next is null || KeyOrder.Instance.Compare(key, page.Next) <= 0);
     }
 
+    /// <summary>Returns the number of keys in a database, including the changes of the batch.</summary>
+    public long CountKeys(int database)
+    {
+        long count = Store!.KeyCounts.KeysOf(database);
+        CountWork(LookupWork * Stored.Count);
+        foreach (string key in Stored.Keys.Where(key => !InternalKeys.IsInternal(key) && KeyGroups.Of(key) == database))
+        {
+            count += StateOf(key).Live is null ? 0 : 1;
+            count -= Clock.WaitForDisk(() => Store.Read(key, needsValue: false), isCounted: true).Live is null ? 0 : 1;
+        }
+
+        return count;
+    }
+
     /// <summary>Stores a value, which must not change afterwards.</summary>
-    public void Put(string key, byte[] value, string? contentType = null, DateTimeOffset? expiresAt = null) =>
-        Set(new Entry(key, value, contentType, PendingVersion, expiresAt));
+    public void Put(string key, byte[] value, ValueFormat format = default, DateTimeOffset? expiresAt = null) =>
+        Set(new Entry(key, value, format, PendingVersion, expiresAt));
+
+    /// <summary>Stores a task, which is due after a delay. Replaces a task of the same kind and id.</summary>
+    public void Defer(DeferredTask task, TimeSpan delay = default) =>
+        Put(InternalKeys.OfTask(task.Kind, task.Id), task.State, expiresAt: Now + delay);
 
     /// <summary>Deletes a key. Returns whether it existed.</summary>
     public bool Delete(string key)
@@ -174,65 +212,82 @@ public sealed class KeySpace
     }
 
     /// <summary>
-    /// Returns the id for a new tree. If no root has it at the end of the batch, the tree is dropped.
+    /// Returns the id for a new tree. If no entry refers to it at the end of the batch, the tree is dropped.
     /// </summary>
     public string NewTreeId()
     {
-        _newTrees.Add(NewId());
-        return _newTrees[^1];
+        NewTrees.Add(NewId());
+        return NewTrees[^1];
     }
 
     /// <summary>Publishes a message after the batch is committed.</summary>
     public void Publish(Message message)
     {
-        ArgumentNullException.ThrowIfNull(message);
-        _messages.Add(message);
+        Messages.Add(message);
         UsedBytes += message.SizeBytes;
         AddWrite(message.SizeBytes);
     }
 
-    /// <summary>Throws if the command has used up its time. Each loop that can take long must call this.</summary>
-    public void CheckTime()
+    /// <summary>
+    /// Adds to <see cref="Work"/>, and throws if the command has used up its work or its time. Each loop that can take
+    /// long must call this.
+    /// </summary>
+    public void CountWork(long work)
     {
-        if (Clock.Read() > MaxTime)
+        Work += work;
+        if (Work > MaxWork)
         {
-            throw new WorkLimitException($"it takes more than {MaxTime.TotalSeconds} s");
+            throw new TooCostlyException();
+        }
+
+        if (Work - _workAtClockReading < WorkBetweenClockReadings)
+        {
+            return;
+        }
+
+        _workAtClockReading = Work;
+        TimeSpan limit = QueryTime ?? MaxTime;
+        if (Clock.Read() > limit)
+        {
+            throw limit < MaxTime
+                ? new TooCostlyException()
+                : new WorkLimitException($"it takes more than {limit.TotalSeconds} s");
         }
     }
 
-    /// <summary>Begins a step: a command, a part of a transaction, or a call of a script. Steps nest.</summary>
-    public void BeginStep()
+    /// <summary>Sets a savepoint for a command, a part of one, or a call of a script. Savepoints nest.</summary>
+    public void SetSavepoint()
     {
-        if (_stepCount == _steps.Count)
+        if (_savepointCount == _savepoints.Count)
         {
-            _steps.Add(new Step());
+            _savepoints.Add(new Savepoint());
         }
 
-        Step step = _steps[_stepCount];
-        _stepCount++;
-        step.Former.Clear();
-        step.Counts = new Counts(WriteCount, _writtenBytes, _newTrees.Count, _messages.Count, HasRemovedElements);
+        Savepoint savepoint = _savepoints[_savepointCount];
+        _savepointCount++;
+        savepoint.Former.Clear();
+        savepoint.Counts = new Counts(WriteCount, _writtenBytes, NewTrees.Count, Messages.Count, HasRemovedElements);
     }
 
-    /// <summary>Ends the innermost step. Its changes stay, unless an outer step is undone.</summary>
-    public void EndStep()
+    /// <summary>Removes the innermost savepoint. Its changes stay, unless an outer one is rolled back.</summary>
+    public void ReleaseSavepoint()
     {
-        _stepCount--;
-        if (_stepCount > 0)
+        _savepointCount--;
+        if (_savepointCount > 0)
         {
-            foreach ((string key, Change? former) in _steps[_stepCount].Former)
+            foreach ((string key, Change? former) in _savepoints[_savepointCount].Former)
             {
-                _steps[_stepCount - 1].Former.TryAdd(key, former);
+                _savepoints[_savepointCount - 1].Former.TryAdd(key, former);
             }
         }
     }
 
-    /// <summary>Ends the innermost step, and reverts its changes and messages.</summary>
-    public void UndoStep()
+    /// <summary>Removes the innermost savepoint, and reverts the changes and messages since.</summary>
+    public void RollBack()
     {
-        _stepCount--;
-        Step step = _steps[_stepCount];
-        foreach ((string key, Change? former) in step.Former)
+        _savepointCount--;
+        Savepoint savepoint = _savepoints[_savepointCount];
+        foreach ((string key, Change? former) in savepoint.Former)
         {
             _changed.Remove(key);
             if (former is { } change)
@@ -241,17 +296,18 @@ public sealed class KeySpace
             }
         }
 
-        Counts counts = step.Counts;
+        Counts counts = savepoint.Counts;
         WriteCount = counts.Writes;
         _writtenBytes = counts.WrittenBytes;
-        _newTrees.RemoveRange(counts.Trees, _newTrees.Count - counts.Trees);
-        _messages.RemoveRange(counts.Messages, _messages.Count - counts.Messages);
+        NewTrees.RemoveRange(counts.Trees, NewTrees.Count - counts.Trees);
+        Messages.RemoveRange(counts.Messages, Messages.Count - counts.Messages);
         HasRemovedElements = counts.HasRemovedElements;
     }
 
     /// <summary>Begins the next command, which has limits of its own.</summary>
-    internal void BeginCommand()
+    internal void BeginCommand(long maxValueBytes)
     {
+        MaxValueBytes = maxValueBytes;
         _commandNumber++;
         _readBytes = 0;
         _writtenBytes = 0;
@@ -259,37 +315,54 @@ public sealed class KeySpace
         Clock.Restart();
     }
 
-    private static Entry TombstoneOf(string key) => new(key, Value: null, ContentType: null, PendingVersion);
+    /// <summary>
+    /// Passes on the final entry of each changed key, and forgets the changes. The receiver updates
+    /// <see cref="Stored"/>.
+    /// </summary>
+    internal void TakeChanges(Action<Entry> take)
+    {
+        foreach (Change change in _changed.Values)
+        {
+            take(change.Entry);
+        }
 
-    private KeyState StateOf(string key)
+        _changed.Clear();
+    }
+
+    /// <summary>Returns the newest state of a key. Checks neither work nor time.</summary>
+    internal KeyState StateOf(string key, bool needsValue = false)
     {
         if (_changed.TryGetValue(key, out Change change))
         {
             return KeyState.Of(change.Entry);
         }
 
-        if (!_stored.TryGetValue(key, out KeyState state))
+        if (!Stored.TryGetValue(key, out KeyState state) || (needsValue && state is { Live: not null, Value: null }))
         {
-            state = Load(key);
+            state = Load(key, needsValue);
         }
 
-        // A due row stays until its work is done.
+        // A task stays until it is finished.
         if (state.Live?.HasExpired(Now) != true || InternalKeys.IsInternal(key))
         {
             return state;
         }
 
-        // No step undoes this tombstone. A later primary with a slower clock would otherwise see the key as live.
+        // No rollback undoes this tombstone. A later primary with a slower clock would otherwise see the key as live.
         _changed[key] = new Change(TombstoneOf(key), CommandNumber: -1);
+        ExpiredKeys.Add(key);
         return StateOf(key);
     }
 
-    private KeyState Load(string key)
+    private static Entry TombstoneOf(string key) => new(key, Value: null, Format: default, PendingVersion);
+
+    private KeyState Load(string key, bool needsValue)
     {
-        Entry? entry = Clock.WaitForDisk(() => Store!.Read(key));
-        KeyState state = entry is null ? default : KeyState.Of(entry);
-        _stored[key] = state;
-        AddReadBytes(entry?.SizeBytes ?? Entry.OverheadBytes);
+        KeyState state = Clock.WaitForDisk(() => Store!.Read(key, needsValue), isCounted: QueryTime is not null);
+        Stored[key] = state;
+        int bytes = Entry.SizeOfKey(key) + (state.Value?.Length ?? 0);
+        Work += LookupWork + bytes;
+        AddReadBytes(bytes);
         return state;
     }
 
@@ -297,17 +370,17 @@ public sealed class KeySpace
     {
         if (!InternalKeys.IsInternal(entry.Key))
         {
-            // The batch must know the entry that is replaced, because that may be the root of a tree.
-            if (!_stored.ContainsKey(entry.Key))
-            {
-                Load(entry.Key);
-            }
-
+            // The batch must know the entry that is replaced, because that may refer to a tree.
+            StateOf(entry.Key);
             ChangedKeys?.Add(entry.Key);
         }
 
         bool wasChanged = _changed.TryGetValue(entry.Key, out Change former);
-        _steps[_stepCount - 1].Former.TryAdd(entry.Key, wasChanged ? former : null);
+        if (_savepointCount > 0)
+        {
+            _savepoints[_savepointCount - 1].Former.TryAdd(entry.Key, wasChanged ? former : null);
+        }
+
         _changed[entry.Key] = new Change(entry, _commandNumber);
 
         // An entry that is overwritten within the batch never reaches the disk.
@@ -348,10 +421,10 @@ public sealed class KeySpace
         bool HasRemovedElements
     );
 
-    // All that is needed to undo a step.
-    private sealed class Step
+    // All that a rollback needs.
+    private sealed class Savepoint
     {
-        // For each key that the step has changed: its change before the step, or null if it had none.
+        // For each key that has changed since: its change before the savepoint, or null if it had none.
         public Dictionary<string, Change?> Former { get; } = [];
 
         public Counts Counts { get; set; }

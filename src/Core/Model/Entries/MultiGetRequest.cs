@@ -89,7 +89,7 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
         string detail = reply?.Status switch
         {
             SnapshotStatus.Busy => "too many strong multi-key reads are in progress; try again later",
-            SnapshotStatus.WritesPending => "some of these keys have expired, but their deletes are pending; try again",
+            SnapshotStatus.WritesPending => RefusalText.ExpiryPending,
             _ => $"the current values of these keys are unknown: {availability.NoAnswerReason}",
         };
         return Failed(new ReadResult(outcome, Entry: null, name, detail));

@@ -45,7 +45,7 @@ public sealed record Write(
     public const int LongWriteBytes = 64 << 10;
 
     /// <summary>The approximate memory of this write, in bytes.</summary>
-    public int SizeBytes => Entry.OverheadBytes + (sizeof(char) * Key.Length) + (Value?.Length ?? 0);
+    public int SizeBytes => Entry.SizeOfKey(Key) + (Value?.Length ?? 0);
 
     /// <summary>The maximum <see cref="TimeToLive"/>.</summary>
     public static TimeSpan MaxTimeToLive { get; } = TimeSpan.FromDays(36_500);

@@ -54,8 +54,7 @@ public sealed record Availability(
     }
 
     /// <summary>True if a limit of the store is the reason for refused writes.</summary>
-    internal bool IsStoreFull =>
-        Refusal is WriteRefusal.QuotaReached or WriteRefusal.RedisQuotaReached or WriteRefusal.IdempotencyFull;
+    internal bool IsStoreFull => Refusal is WriteRefusal.QuotaReached or WriteRefusal.IdempotencyFull;
 
     /// <summary>True if writes may need a forced election before they can be acknowledged again.</summary>
     internal bool MayNeedForcedElection =>
@@ -142,7 +141,6 @@ public sealed record Availability(
             _ when problems.HasFlag(PrimaryProblems.Stalled) => WriteRefusal.Stalled,
             _ when problems.HasFlag(PrimaryProblems.QuotaReached) => WriteRefusal.QuotaReached,
             _ when problems.HasFlag(PrimaryProblems.IdempotencyFull) => WriteRefusal.IdempotencyFull,
-            _ when problems.HasFlag(PrimaryProblems.RedisQuotaReached) => WriteRefusal.RedisQuotaReached,
             _ => WriteRefusal.None,
         };
 

@@ -49,9 +49,6 @@ public enum PrimaryProblems
 
     /// <summary>The primary's store has reached the limit of idempotency records.</summary>
     IdempotencyFull = 64,
-
-    /// <summary>The primary's store has reached 90 % of <c>Data:MaxBytes</c>, the limit for Redis commands.</summary>
-    RedisQuotaReached = 128,
 }
 
 /// <summary>The latest observation of the registry and the masters by one node.</summary>

@@ -59,11 +59,6 @@ public enum WriteRefusal
     /// master has to return, or an operator has to decide.
     /// </summary>
     StoreIsOlder = 15,
-
-    /// <summary>
-    /// The data has reached 90 % of <c>Data:MaxBytes</c>. Only Redis commands that store more are refused.
-    /// </summary>
-    RedisQuotaReached = 16,
 }
 
 /// <summary>Builds the messages for refused writes and health checks, without a full stop.</summary>
@@ -75,11 +70,9 @@ internal static class RefusalText
         + "it serves reads meanwhile";
     public const string Abandoned = "the deadline of the write has passed, or its client has gone";
     public const string TooFewInSync = "fewer masters are in sync than Masters:MinInSync requires";
+    public const string ExpiryPending = "some of these keys have expired, but their deletes are pending; try again";
     public const string QuotaReached =
         "the masters hold as much as Data:MaxBytes allows: delete keys, or raise that setting on every node";
-    public const string RedisQuotaReached =
-        "the masters hold 90 % of Data:MaxBytes, so Redis commands that store more get OOM, while HTTP writes work: "
-        + "delete keys, or raise that setting on every node";
     public const string IdempotencyFull =
         "the masters hold too many requests with an Idempotency-Key: write without one, or more slowly; "
         + "if the requests have no Idempotency-Lifetime of up to 30 s, add one, "
@@ -119,7 +112,6 @@ internal static class RefusalText
             WriteRefusal.TooFewInSync => TooFewInSync,
             WriteRefusal.Stalled => $"{primary} has ordered writes, but cannot persist them",
             WriteRefusal.QuotaReached => QuotaReached,
-            WriteRefusal.RedisQuotaReached => RedisQuotaReached,
             WriteRefusal.IdempotencyFull => IdempotencyFull,
             WriteRefusal.PrimaryChanging => $"{primary} is taking over, or handing its role over",
             _ => throw new ArgumentOutOfRangeException(nameof(refusal), refusal, "no reason"),

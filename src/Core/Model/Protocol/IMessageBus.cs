@@ -4,7 +4,7 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Model.Protocol;
 
 /// <summary>
-/// Carries the pub/sub messages of Redis clients between processes, through the primary. Nodes and gateways implement
+/// Carries the pub/sub messages of clients between processes, through the primary. Nodes and gateways implement
 /// this interface.
 /// </summary>
 public interface IMessageBus
@@ -16,7 +16,7 @@ public interface IMessageBus
     ValueTask<MessageReply> ExchangeAsync(MessageRequest request);
 }
 
-/// <summary>A message that a Redis client has published. It is never stored.</summary>
+/// <summary>A message that a client has published. It is never stored.</summary>
 /// <param name="Channel">Its channel.</param>
 /// <param name="Payload">
 /// Its content. If it is <see langword="null"/>, nothing is delivered, and the processes only count the subscribers of

@@ -121,7 +121,13 @@ public interface IPeer : INamedNode
     [Alias("ListFromPrimary"), ResponseTimeout(CallTimeouts.Limit)]
     Task<ListResult?> ListFromPrimaryAsync(ListQuery query);
 
-    /// <summary>Publishes or fetches pub/sub messages of Redis clients, on the primary.</summary>
+    /// <summary>
+    /// Evaluates queries, on the primary. Returns null if the node cannot verify that it is the primary.
+    /// </summary>
+    [Alias("QueryOnPrimary"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request);
+
+    /// <summary>Publishes or fetches pub/sub messages, on the primary.</summary>
     [Alias("ExchangeOnPrimary"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request);
 

@@ -8,7 +8,7 @@ namespace Diststore.Core.Model.Protocol;
 
 /// <summary>Asks the primary of an epoch to order a write.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.writerequest")]
-public sealed record WriteRequest([property: Id(0)] long Epoch, [property: Id(1)] Transaction Transaction);
+public sealed record WriteRequest([property: Id(0)] long Epoch, [property: Id(1)] PrimaryRequest Request);
 
 /// <summary>The reply to a <see cref="WriteRequest"/>.</summary>
 /// <param name="Status">The outcome.</param>
@@ -21,7 +21,7 @@ public sealed record WriteRequest([property: Id(0)] long Epoch, [property: Id(1)
 /// </param>
 /// <param name="Failed">The indexes of a transaction's conditions that do not hold.</param>
 /// <param name="IsReplay">True if this is the stored outcome of an earlier request.</param>
-/// <param name="Run">The result of a run of commands.</param>
+/// <param name="Pipelines">The results of a <see cref="CommandRequest"/>, if it is acknowledged.</param>
 /// <param name="Committed">The primary's committed position, if the primary has evaluated the write.</param>
 [GenerateSerializer, Immutable, Alias("diststore.writereply")]
 public sealed record WriteReply(
@@ -32,7 +32,7 @@ public sealed record WriteReply(
     [property: Id(4)] OperationResult[]? Results = null,
     [property: Id(5)] int[]? Failed = null,
     [property: Id(6)] bool IsReplay = false,
-    [property: Id(7)] RunResult? Run = null,
+    [property: Id(7)] PipelineResult[]? Pipelines = null,
     [property: Id(8)] CommittedPosition? Committed = null
 );
 

@@ -116,13 +116,8 @@ public interface IStore : IAsyncDisposable
     /// <summary>Reads an applied entry, which may be a tombstone.</summary>
     ValueTask<Entry?> ReadAsync(string key);
 
-    /// <summary>Reads like <see cref="ReadAsync"/>, but blocks. For the <see cref="ICommandThread"/> only.</summary>
-    Entry? Read(string key);
-
-    /// <summary>
-    /// Scans like <see cref="ScanHeadsAsync"/>, but blocks. For the <see cref="ICommandThread"/> only.
-    /// </summary>
-    HeadPage ScanHeads(HeadScan scan);
+    /// <summary>Opens a snapshot of the applied entries, for an <see cref="ICommandThread"/> of the primary.</summary>
+    IKeyReader OpenSnapshot();
 
     /// <summary>
     /// Reads an applied entry from memory. The entry may be a tombstone. Returns <see langword="false"/> if the read
@@ -162,8 +157,10 @@ public interface IStore : IAsyncDisposable
     /// </summary>
     ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows);
 
-    /// <summary>Reads the heads of expired entries and due rows, the earliest first. Scans no other entries.</summary>
-    ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit);
+    /// <summary>
+    /// Reads the heads of expired entries, or of the due tasks of one kind, the earliest first. Scans no other entries.
+    /// </summary>
+    ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit, TaskKind kind = TaskKind.None);
 
     /// <summary>
     /// Scrubs the next rows: compares the content of the store with <see cref="StoreState.Digest"/>. Returns

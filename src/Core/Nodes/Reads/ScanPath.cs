@@ -7,10 +7,24 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes.Reads;
 
-/// <summary>Forwards listings, reads of changes and the start of backups to a master. Node scheduler only.</summary>
-internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, ClusterObserver observer)
+/// <summary>
+/// Forwards queries, listings, reads of changes and the start of backups to a master. Node scheduler only.
+/// </summary>
+internal sealed class ScanPath(
+    NodeContext context,
+    RoleManager roleManager,
+    PrimaryLocator locator,
+    ClusterObserver observer
+)
 {
     private string Name => context.Name;
+
+    /// <summary>Has the primary evaluate queries.</summary>
+    public async Task<QueryResult> QueryAsync(CommandRequest request)
+    {
+        QueryResult? result = await locator.CallPrimaryAsync<QueryResult>(view => QueryOnceAsync(view, request));
+        return result ?? new QueryResult(Pipelines: null, observer.LatestAvailability.NoAnswerReason);
+    }
 
     /// <summary>Lists a page of keys. Stops trying when the caller cancels.</summary>
     public async Task<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken)
@@ -77,6 +91,14 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
         }
 
         return new BackupStart(BackupOutcome.Unavailable, Name, Guid.Empty);
+    }
+
+    private async Task<PrimaryAttempt<QueryResult>> QueryOnceAsync(MasterView view, CommandRequest request)
+    {
+        Task<QueryResult?> query = roleManager.Primary is { } primary
+            ? primary.Queries.RunAsync(request)
+            : context.CallAsync(view.Primary.Name, peer => peer.QueryOnPrimaryAsync(request), locator.Timeout);
+        return await query ?? PrimaryAttempt<QueryResult>.Failed(repliedView: null);
     }
 
     private async Task<PrimaryAttempt<ListResult>> ListOnceAsync(MasterView view, ListQuery query)

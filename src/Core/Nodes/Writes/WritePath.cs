@@ -39,16 +39,16 @@ internal sealed class WritePath(
     private string Name => context.Name;
 
     /// <summary>
-    /// Writes all of the transaction or nothing. Retries if an attempt was certainly not done. After an unknown outcome
-    /// it retries only if the transaction has an idempotency token, and only at a new primary. That primary finds the
+    /// Sends a request. Retries if an attempt was certainly not done. After an unknown outcome
+    /// it retries only if the request has an idempotency token, and only at a new primary. That primary finds the
     /// idempotency record if the first attempt was done.
     /// </summary>
-    /// <param name="transaction">The transaction.</param>
+    /// <param name="request">The request.</param>
     /// <param name="clientGone">
     /// Cancelled when the client no longer waits. There are then no further attempts, and the primary may drop the
     /// write. Otherwise this write could overwrite a later write of the same client.
     /// </param>
-    public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken clientGone = default)
+    public async Task<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken clientGone = default)
     {
         long sentAt = 0;
         WriteReply? earlierUnknownReply = null; // the reply to an earlier attempt that may have been done
@@ -85,7 +85,7 @@ internal sealed class WritePath(
             );
         }
 
-        return await UpdateOwnDataAndGetResultAsync(transaction, lastReply, sentAt);
+        return await UpdateOwnDataAndGetResultAsync(request, lastReply, sentAt);
 
         async Task<PrimaryAttempt<WriteReply>> TryOnceAsync(MasterView view)
         {
@@ -98,7 +98,7 @@ internal sealed class WritePath(
             }
 
             sentAt = context.Timestamp;
-            WriteReply? reply = await SendAsync(view, new WriteRequest(view.Epoch, transaction), clientGone);
+            WriteReply? reply = await SendAsync(view, new WriteRequest(view.Epoch, request), clientGone);
             if (reply is null)
             {
                 locator.OnPrimaryFailed(view, repliedView: null);
@@ -110,14 +110,14 @@ internal sealed class WritePath(
                 );
             }
 
-            if (transaction.IdempotencyToken is not null && IsUnknownWithNewPrimary(reply, view))
+            if (request.IdempotencyToken is not null && IsUnknownWithNewPrimary(reply, view))
             {
                 // Every primary refuses an idempotency token without a Position as outdated. So an attempt with such a
                 // token was certainly not done, even though its reply is missing.
-                earlierUnknownReply = transaction.IdempotencyToken.Position is null ? null : reply;
-                if (earlierUnknownReply is not null && transaction.HasScript)
+                earlierUnknownReply = request.IdempotencyToken.Position is null ? null : reply;
+                if (earlierUnknownReply is not null && request.HasScript)
                 {
-                    transaction = transaction.AfterUnknownOutcome();
+                    request = request.AfterUnknownOutcome();
                 }
 
                 return PrimaryAttempt<WriteReply>.Failed(reply.View);
@@ -142,7 +142,7 @@ internal sealed class WritePath(
             return await CallAsync(view, () => WriteAsPrimaryAsync(view, request, clientGone), clientGone);
         }
 
-        int bytes = request.Transaction.SizeBytes;
+        int bytes = request.Request.SizeBytes;
         if (!await _limiter.AcquireAsync(bytes))
         {
             return new WriteReply(WriteOutcome.Busy, Version: default, view, WriteForwardingLimiter.RejectionMessage);
@@ -222,7 +222,7 @@ internal sealed class WritePath(
 
     // Updates this node's copies or store, because the client's next read here must see the write.
     private async Task<WriteResult> UpdateOwnDataAndGetResultAsync(
-        Transaction transaction,
+        PrimaryRequest request,
         WriteReply reply,
         long sentAt
     )
@@ -230,7 +230,7 @@ internal sealed class WritePath(
         WriteResult result = ToResult(reply, Name);
         if (!roleManager.Role.IsInSyncMaster())
         {
-            roleManager.Copies.OnWritten(transaction, result, context.TimeSince(sentAt));
+            roleManager.Copies.OnWritten(request, result, context.TimeSince(sentAt));
         }
 
         if (result.IsAcknowledged && roleManager.Role == NodeRole.Secondary)
@@ -256,7 +256,7 @@ internal sealed class WritePath(
             reply.Results,
             reply.Failed,
             reply.IsReplay,
-            reply.Run,
+            reply.Pipelines,
             reply.Committed
         );
 }

@@ -24,8 +24,6 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
     // Each checkpoint says that the log was applied through a sequence at a time. The oldest comes first.
     private readonly Queue<(long Sequence, long Timestamp)> _checkpoints = new();
 
-    // Counts nothing, so that the writes of the internal row do not appear in the metrics of users' writes.
-    private readonly NodeInstruments _noMetrics = new(context.Name, meters: null);
     private long? _lastCheckpointAt;
 
     // True if a record was applied since the last checkpoint. Initially true, because the store may hold records of a
@@ -94,6 +92,6 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
             ? InternalKeys.ShortIdempotencyExpiredThrough
             : InternalKeys.IdempotencyExpiredThrough;
         byte[] value = IntegerValue.Format(through);
-        return primary.Writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(row, value)), _noMetrics));
+        return primary.Writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(row, value))));
     }
 }

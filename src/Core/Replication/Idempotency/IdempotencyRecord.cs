@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.Runtime.InteropServices;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Replication.Primary;
@@ -9,15 +8,14 @@ namespace Diststore.Core.Replication.Idempotency;
 /// <summary>
 /// Encodes the stored outcome of a request with an <c>Idempotency-Key</c>: a fingerprint (hash) of the request, and its
 /// response. The record is the value of an internal row. The first byte names the format: normal, short-lived (with
-/// only half of the fingerprint), or run of Redis commands.
+/// only half of the fingerprint), or pipelines.
 /// </summary>
 internal static class IdempotencyRecord
 {
     private const byte NormalFormat = 1;
     private const byte ShortLivedFormat = 2;
-    private const byte RunFormat = 3;
-    private const int MaxRepliesBytes = 4 << 10; // for the replies of one run
-    private const int OmittedReply = -1; // stored in place of the length of a reply
+    private const byte PipelinesFormat = 3;
+    private const int MaxRepliesBytes = 4 << 10; // for the replies of one pipeline
     private const int FingerprintBytes = 32;
     private const int PositionBytes = 16;
 
@@ -114,82 +112,61 @@ internal static class IdempotencyRecord
     }
 
     /// <summary>
-    /// Encodes the record of runs of commands: the number of replies, then the length and content of each reply. A
-    /// reply with removed elements is always kept. The other replies of a run are omitted if they exceed 4 KiB
-    /// together. The record needs no fingerprint: the idempotency key is random, so no other request has the same one.
+    /// Encodes the record of a <see cref="CommandRequest"/>. Each pipeline has the number of its results. Each result
+    /// has its status, the length of its reply plus one, and the reply; an omitted reply has only a 0. Apart from those
+    /// that must be kept, the replies of a pipeline are omitted if they exceed 4 KiB together. The record needs no
+    /// fingerprint, because its idempotency key is random.
     /// </summary>
-    /// <param name="replies">The replies to the first commands.</param>
-    /// <param name="runLengths">See <see cref="Transaction.RunLengths"/>.</param>
-    /// <param name="savesRoom">True to keep only the replies with removed elements.</param>
-    public static byte[] OfRuns(List<RunReply> replies, int[]? runLengths, bool savesRoom)
+    /// <param name="pipelines">The results.</param>
+    /// <param name="savesRoom">True to omit all replies that may be omitted.</param>
+    public static byte[] OfPipelines(PipelineResult[] pipelines, bool savesRoom)
     {
         using var bytes = new MemoryStream();
         using var record = new BinaryWriter(bytes);
-        record.Write(RunFormat);
-        record.Write(replies.Count);
-        if (savesRoom && !replies.Exists(static reply => reply.HasRemovedElements))
+        record.Write(PipelinesFormat);
+        foreach (PipelineResult pipeline in pipelines)
         {
-            return bytes.ToArray();
-        }
-
-        int start = 0;
-        foreach (int runLength in runLengths ?? [replies.Count])
-        {
-            int end = Math.Min(start + runLength, replies.Count);
-            WriteReplies(record, CollectionsMarshal.AsSpan(replies)[start..end], savesRoom ? 0 : MaxRepliesBytes);
-            start = end;
+            long optionalBytes = pipeline.Results.Sum(static result => result.MustKeep ? 0L : result.Reply!.Length);
+            bool keepsAll = !savesRoom && optionalBytes <= MaxRepliesBytes;
+            record.Write7BitEncodedInt(pipeline.Results.Length);
+            foreach (CommandResult result in pipeline.Results)
+            {
+                byte[]? reply = keepsAll || result.MustKeep ? result.Reply : null;
+                record.Write((byte)result.Status);
+                record.Write7BitEncodedInt(reply is null ? 0 : reply.Length + 1);
+                record.Write(reply.AsSpan());
+            }
         }
 
         return bytes.ToArray();
     }
 
     /// <summary>
-    /// Returns the replies in the record of a run; an omitted reply is null. Returns <see langword="null"/> if the
-    /// record is not that of a run.
+    /// Decodes the result of <see cref="OfPipelines"/>, without versions. Returns null for any other record.
     /// </summary>
-    public static byte[]?[]? RepliesOf(byte[] record)
+    public static PipelineResult[]? PipelinesOf(byte[] record)
     {
-        if (record.Length == 0 || record[0] != RunFormat)
+        using var reader = new BinaryReader(new MemoryStream(record));
+        if (reader.BaseStream.ReadByte() != PipelinesFormat)
         {
             return null;
         }
 
-        var replies = new byte[]?[BinaryPrimitives.ReadInt32LittleEndian(record.AsSpan(1))];
-        ReadOnlySpan<byte> rest = record.AsSpan(1 + sizeof(int));
-        for (int i = 0; !rest.IsEmpty; i++)
+        List<PipelineResult> pipelines = [];
+        while (reader.BaseStream.Position < record.Length)
         {
-            int length = BinaryPrimitives.ReadInt32LittleEndian(rest);
-            rest = rest[sizeof(int)..];
-            if (length != OmittedReply)
+            var results = new CommandResult[reader.Read7BitEncodedInt()];
+            for (int i = 0; i < results.Length; i++)
             {
-                replies[i] = rest[..length].ToArray();
-                rest = rest[length..];
+                var status = (CommandStatus)reader.ReadByte();
+                int length = reader.Read7BitEncodedInt() - 1;
+                results[i] = new CommandResult(status, length < 0 ? null : reader.ReadBytes(length));
             }
+
+            pipelines.Add(new PipelineResult(results, Versions: []));
         }
 
-        return replies;
-    }
-
-    private static void WriteReplies(BinaryWriter record, ReadOnlySpan<RunReply> repliesOfRun, int maxBytes)
-    {
-        long bytes = 0;
-        foreach (RunReply reply in repliesOfRun)
-        {
-            bytes += reply.HasRemovedElements ? 0 : reply.Bytes.Length;
-        }
-
-        foreach (RunReply reply in repliesOfRun)
-        {
-            if (bytes <= maxBytes || reply.HasRemovedElements)
-            {
-                record.Write(reply.Bytes.Length);
-                record.Write(reply.Bytes);
-            }
-            else
-            {
-                record.Write(OmittedReply);
-            }
-        }
+        return [.. pipelines];
     }
 
     // Returns how many bytes of the fingerprint a record of that format stores; 0 for any other format.
@@ -220,8 +197,3 @@ internal static class IdempotencyRecord
         return new LogPosition(epoch, reader.ReadInt64());
     }
 }
-
-/// <summary>The reply to a command of a run.</summary>
-/// <param name="Bytes">The reply.</param>
-/// <param name="HasRemovedElements">See <see cref="KeySpace.HasRemovedElements"/>.</param>
-internal readonly record struct RunReply(byte[] Bytes, bool HasRemovedElements);

@@ -63,12 +63,12 @@ internal static class BatchPlanner
         return (states, fitting);
     }
 
-    /// <summary>Returns whether the commands of a run can take long, or need values that were not read ahead.</summary>
-    public static bool IsHeavy(Transaction run, Dictionary<string, KeyState> states)
+    /// <summary>Returns whether commands can take long, or need values that were not read ahead.</summary>
+    public static bool IsHeavy(WaitingWrite write, Dictionary<string, KeyState> states)
     {
-        foreach (Command command in run.Commands!)
+        foreach (Command command in CommandsOf(write))
         {
-            if (command.Work != CommandWork.Light || command.Parts is not null)
+            if (command.Work != CommandWork.Light)
             {
                 return true;
             }
@@ -103,13 +103,13 @@ internal static class BatchPlanner
         int entries = 0;
         for (int i = 0; i < writes.Count; i++)
         {
-            foreach (Write operation in writes[i].Transaction.Operations)
+            foreach (Write operation in OperationsOf(writes[i]))
             {
                 int rewrittenBytes = operation.Kind == WriteKind.Touch ? MaxValueBytesOf(operation.Key) : 0;
                 bytes += operation.SizeBytes + rewrittenBytes;
             }
 
-            foreach (Command command in writes[i].Transaction.Commands ?? [])
+            foreach (Command command in CommandsOf(writes[i]))
             {
                 bytes += command.SizeBytes + command.ValueKeys.Sum(key => (long)MaxValueBytesOf(key));
             }
@@ -122,7 +122,7 @@ internal static class BatchPlanner
                 return i;
             }
 
-            foreach (Write operation in writes[i].Transaction.Operations)
+            foreach (Write operation in OperationsOf(writes[i]))
             {
                 if (operation.Value is { } value && value.Length > MaxValueBytesOf(operation.Key))
                 {
@@ -148,11 +148,10 @@ internal static class BatchPlanner
         {
             bytes += write.SizeBytes;
             keys += write.Keys.Count;
-            Transaction request = write.Transaction;
-            bool hasTouch = Array.Exists(request.Operations, static operation => operation.Kind == WriteKind.Touch);
+            bool hasTouch = Array.Exists(OperationsOf(write), static operation => operation.Kind == WriteKind.Touch);
 
             // A touch, or a command that reads values, also involves stored values. SizeBytes does not include those.
-            if (hasTouch || Array.Exists(request.Commands ?? [], static command => command.ValueKeys.Length > 0))
+            if (hasTouch || CommandsOf(write).Any(static command => command.ValueKeys.Length > 0))
             {
                 return false;
             }
@@ -193,7 +192,20 @@ internal static class BatchPlanner
     {
         foreach (WaitingWrite write in writes)
         {
-            Transaction request = write.Transaction;
+            if (write.RecordKey is { } record)
+            {
+                yield return record;
+            }
+
+            if (write.Request is not Transaction request)
+            {
+                foreach (string key in KeysOfCommandValues(write, states))
+                {
+                    yield return key;
+                }
+
+                continue;
+            }
 
             // A request that is too large will be refused, so the stored values of its operations need not be read. The
             // refusal is certain only if the request is alone in the batch. Otherwise an earlier request could shorten
@@ -220,29 +232,16 @@ internal static class BatchPlanner
                     yield return condition.Key;
                 }
             }
-
-            if (request.Commands is not null)
-            {
-                foreach (string key in KeysOfCommandValues(request, states))
-                {
-                    yield return key;
-                }
-            }
-
-            if (write.RecordKey is { } record)
-            {
-                yield return record;
-            }
         }
     }
 
-    // Returns the keys whose values the commands of a run need. Stops at the first command whose values would bring the
-    // total above the size limit. The other values are read on demand.
-    private static IEnumerable<string> KeysOfCommandValues(Transaction run, Dictionary<string, KeyState> states)
+    // Returns the keys whose values the commands of a request need. Stops at the first command whose values would bring
+    // the total above the size limit. The other values are read on demand.
+    private static IEnumerable<string> KeysOfCommandValues(WaitingWrite write, Dictionary<string, KeyState> states)
     {
         HashSet<string>? seen = null;
         long bytes = 0;
-        foreach (Command command in run.Commands!.Where(static command => command.ValueKeys.Length > 0))
+        foreach (Command command in CommandsOf(write).Where(static command => command.ValueKeys.Length > 0))
         {
             seen ??= [];
             List<string> keys = [];
@@ -266,4 +265,9 @@ internal static class BatchPlanner
             }
         }
     }
+
+    private static Write[] OperationsOf(WaitingWrite write) => (write.Request as Transaction)?.Operations ?? [];
+
+    private static IEnumerable<Command> CommandsOf(WaitingWrite write) =>
+        (write.Request as CommandRequest)?.Commands ?? [];
 }

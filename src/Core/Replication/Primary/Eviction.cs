@@ -13,19 +13,22 @@ namespace Diststore.Core.Replication.Primary;
 internal sealed class Eviction(NodeContext context)
 {
     // Shares of the quota. A step frees more than it must, so that few writes wait for one.
-    private const double StartShare = 0.85;
-    private const double TargetShare = 0.84;
+    private const double StartShare = 0.9;
+    private const double TargetShare = 0.89;
 
     private const int MaxRowsPerStep = 4096; // of the change index, and again of pages
     private const int MaxKeysPerStep = 1024;
     private const int PassEveryEntries = 4 * MaxRowsPerStep; // of the log, while there is room
 
     private readonly string _progressKey = InternalKeys.EvictedThrough(context.Settings.CacheGroups);
-    private readonly List<string> _dueRows = []; // of the collections that the last step has evicted
     private long _nextPassAt; // a sequence of the log
 
     /// <summary>The number of keys that were evicted in this role.</summary>
     public long EvictedKeys { get; private set; }
+
+    /// <summary>True if the data is near its quota.</summary>
+    public bool NeedsRoom =>
+        context.Settings.DataMaxBytes > 0 && context.State.LiveBytes >= StartShare * context.Settings.DataMaxBytes;
 
     /// <summary>Returns the write that frees the next bytes; null if there is room, or nothing can be freed.</summary>
     public async ValueTask<Transaction?> NextStepAsync()
@@ -37,23 +40,11 @@ internal sealed class Eviction(NodeContext context)
         }
 
         // The older keys of other groups are passed while there is room. Later, writers would get OOM meanwhile.
-        if (state.LiveBytes < StartShare * context.Settings.DataMaxBytes)
+        if (!NeedsRoom)
         {
             return state.Applied.Sequence >= _nextPassAt ? await DeleteOldestAsync(missingBytes: 0) : null;
         }
 
-        // An evicted collection frees its bytes only through its due row. If eviction went on meanwhile, it would empty
-        // the cache. A due row that has failed is not due for a while.
-        DateTimeOffset now = context.UtcNow;
-        IReadOnlyList<EntryHead?> rows = await context.Store.ReadHeadsAsync(_dueRows);
-        IEnumerable<EntryHead> due = rows.OfType<EntryHead>().Where(row => row.HasExpired(now));
-        Command[] commands = [.. due.Select(static row => Command.OfDueRow(row.Key))];
-        if (commands.Length > 0)
-        {
-            return Transaction.OfRun(commands, token: null, Command.MaxBytes);
-        }
-
-        _dueRows.Clear();
         if (context.Settings.CacheGroups.Sum(state.KeyCounts.KeysOf) == 0)
         {
             return null;
@@ -94,9 +85,8 @@ internal sealed class Eviction(NodeContext context)
 
             writes.Add(new Write(head.Key, Value: null));
             missingBytes -= SizeOf(head);
-            if (PagedValues.TreeOf(head.ContentType) is { } treeId)
+            if (head.Format.Tree is { } treeId)
             {
-                _dueRows.Add(InternalKeys.DueRow(treeId));
                 var scan = new HeadScan(InternalKeys.PagesOf(treeId), After: null, MaxRowsPerStep, ListQuery.MaxBytes);
                 HeadPage pages = await context.Store.ScanHeadsAsync(scan);
                 missingBytes = pages.Next is null ? missingBytes - pages.Heads.Sum(SizeOf) : 0;

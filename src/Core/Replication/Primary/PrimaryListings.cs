@@ -19,12 +19,6 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     // rows, so other work can run in between.
     private const int MaxCountScans = 16;
 
-    // A cursor is a number that stands for the last key of a page, because Redis' SCAN continues from a number. Only
-    // this many recent cursors stay valid, so that _cursors takes at most 32 MiB.
-    private const int MaxCursors = 16_384;
-
-    private readonly Dictionary<long, string> _cursors = []; // the key after which each cursor continues
-    private long _lastCursor;
     private int _activeWeight; // the pages in progress; one with values counts ValuesWeight times
 
     /// <summary>Returns a page, or <see langword="null"/> if this node cannot verify that it is the primary.</summary>
@@ -66,11 +60,6 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
 
     private Task<ListResult> ReadPageAsync(ListQuery query)
     {
-        if (query.Cursor is { } cursor)
-        {
-            return ListKeysFromCursorAsync(query, cursor);
-        }
-
         return query.Fields switch
         {
             ListFields.Values => ListValuesAsync(query),
@@ -98,24 +87,6 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     {
         HeadPage page = await ScanPageAsync(query);
         return ToListResult(page, [.. page.Heads.Select(static head => ToListedKey(head))]);
-    }
-
-    // Lists the keys after a cursor, and creates the cursor of the next page. For an unknown cursor, such as 0, the
-    // listing starts at the first key. The numbering of cursors starts at a random value, so that a cursor of a former
-    // primary is not mistaken for a cursor of this primary. Cursors stay below 2^53, because JavaScript clients cannot
-    // represent larger integers exactly.
-    private async Task<ListResult> ListKeysFromCursorAsync(ListQuery query, long cursor)
-    {
-        ListResult page = await ListKeysAsync(query with { After = _cursors.GetValueOrDefault(cursor) });
-        if (page.Next is null)
-        {
-            return page;
-        }
-
-        _lastCursor = _lastCursor == 0 ? context.Random.NextInt64(1, 1L << 52) : _lastCursor + 1;
-        _cursors[_lastCursor] = page.Next;
-        _cursors.Remove(_lastCursor - MaxCursors);
-        return page with { Next = null, NextCursor = _lastCursor };
     }
 
     // The values are read after the keys. In between, a key may have been overwritten or deleted, so the page may show
@@ -179,7 +150,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         ScanAsync(query, query.After, Math.Clamp(query.Limit, 1, ListQuery.MaxLimit), ListQuery.MaxBytes);
 
     private static ListedKey ToListedKey(EntryHead head, byte[]? value = null) =>
-        new(head.Key, head.Version, head.ValueBytes, head.ContentType, head.ExpiresAt, value);
+        new(head.Key, head.Version, head.ValueBytes, head.Format, head.ExpiresAt, value);
 
     private ListResult ToListResult(HeadPage page, ListedKey[] keys) =>
         new(IsAvailable: true, keys, page.Next, page.Applied, context.Name);

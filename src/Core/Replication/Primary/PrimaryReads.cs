@@ -53,11 +53,11 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             }
 
             var state = new ReadState(history, applied, source.Age(context.Time), context.UtcNow);
-            EntryHead[] expired =
+            string[] expired =
             [
                 .. entries
                     .Where((entry, i) => requests[i].IsStrong && state.HasExpired(entry))
-                    .Select(static entry => EntryHead.Of(entry!)),
+                    .Select(static entry => entry!.Key),
             ];
             if (expired.Length == 0)
             {
@@ -70,8 +70,6 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
                 return replies;
             }
 
-            // Before a strong read reports an expired entry as not found, the entry's tombstone must be in the log.
-            // Otherwise a later primary with a slower clock could return the entry again.
             await primary.Expiry.ExpireAsync(expired);
         }
 
@@ -157,15 +155,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
                 return new SnapshotReply(SnapshotStatus.Read, entries[..fitting], Name);
             }
 
-            EntryHead[] expired =
-            [
-                .. entries
-                    .OfType<Entry>()
-                    .Where(entry => entry.HasExpired(now))
-                    .Select(EntryHead.Of)
-                    .DistinctBy(static head => head.Key),
-            ];
-            await primary.Expiry.ExpireAsync(expired);
+            await primary.Expiry.ExpireAsync(query.Keys);
         }
 
         return SnapshotReply.WithoutEntries(SnapshotStatus.WritesPending, Name);

@@ -1,5 +1,6 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -37,11 +38,13 @@ internal sealed class PrimaryRole
         OtherMaster = new ReplicaProgress(context, roleManager, this);
         Verifier = new PrimaryVerifier(context, roleManager, this);
         Expiry = new ExpirySweep(context, this);
+        Tasks = new TaskRunner(context, this);
         Eviction = new Eviction(context);
         IdempotencyExpiry = new IdempotencyExpiry(context, this);
         Watchers = new WatchHandler(context, this);
         Invalidations = new InvalidationSource(context, roleManager, this);
         Reads = new PrimaryReads(context, roleManager, this);
+        Queries = new PrimaryQueries(context, this);
         Listings = new PrimaryListings(context, this);
         Deletes = new PrimaryDeletes(context, this);
     }
@@ -61,11 +64,17 @@ internal sealed class PrimaryRole
     /// <summary>Replaces expired entries by tombstones.</summary>
     public ExpirySweep Expiry { get; }
 
+    /// <summary>Runs the deferred tasks.</summary>
+    public TaskRunner Tasks { get; }
+
     /// <summary>Chooses the keys to evict.</summary>
     public Eviction Eviction { get; }
 
     /// <summary>Reads that need the primary.</summary>
     public PrimaryReads Reads { get; }
+
+    /// <summary>Evaluates the commands that cannot write.</summary>
+    public PrimaryQueries Queries { get; }
 
     /// <summary>Lists keys.</summary>
     public PrimaryListings Listings { get; }
@@ -173,6 +182,10 @@ internal sealed class PrimaryRole
         _context.RunInBackground(Writes.RunAsync());
         _context.RunInBackground(Expiry.RunAsync());
         _context.RunInBackground(IdempotencyExpiry.RunAsync());
+        foreach (TaskKind kind in Enum.GetValues<TaskKind>().Except([TaskKind.None]))
+        {
+            _context.RunInBackground(Tasks.RunAsync(kind));
+        }
     }
 
     /// <summary>Enters a view in which this node is the primary.</summary>
@@ -346,6 +359,7 @@ internal sealed class PrimaryRole
     private void OnApplied(Batch batch)
     {
         IdempotencyExpiry.OnApplied(batch);
+        Tasks.OnApplied(batch);
         _roleManager.OnApplied(batch);
         _onApplied(batch);
         Watchers.Wake();

@@ -6,31 +6,17 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>A write that waits at the primary, and the task for its reply.</summary>
-/// <param name="transaction">The write.</param>
-/// <param name="instruments">The metrics in which the outcome is counted.</param>
-/// <param name="expiredVersion">
-/// Set only for a delete by the expiry sweep: the version of the expired entry. The key is deleted only if it still has
-/// that version.
-/// </param>
-internal sealed class WaitingWrite(
-    Transaction transaction,
-    NodeInstruments instruments,
-    LogPosition? expiredVersion = null
-)
+/// <param name="request">The write.</param>
+/// <param name="instruments">The metrics in which the outcome is counted; null for the primary's own work.</param>
+internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? instruments = null)
 {
     // RunContinuationsAsynchronously is not needed, because each continuation is queued to its scheduler anyway.
     private readonly TaskCompletionSource<WriteReply> _reply = new();
 
-    public Transaction Transaction => transaction;
-
-    /// <summary>
-    /// The version of the expired entry that this write deletes; <see langword="null"/> unless the write comes from the
-    /// expiry sweep.
-    /// </summary>
-    public LogPosition? ExpiredVersion => expiredVersion;
+    public PrimaryRequest Request => request;
 
     /// <summary>The time that the evaluation will probably take, if that is long; otherwise zero.</summary>
-    public TimeSpan ExpectedTime { get; set; } = transaction.ClientTime;
+    public TimeSpan ExpectedTime { get; set; } = (request as CommandRequest)?.ExpectedCost ?? TimeSpan.Zero;
 
     /// <summary>True if the write will probably take long to evaluate.</summary>
     public bool IsSlow => ExpectedTime > TimeSpan.Zero;
@@ -50,16 +36,16 @@ internal sealed class WaitingWrite(
     public WriteEvaluation? Evaluation { get; set; }
 
     /// <summary>The size of the write, which counts against the limits of <see cref="WriteQueue"/>.</summary>
-    public int SizeBytes { get; } = transaction.SizeBytes;
+    public int SizeBytes { get; } = request.SizeBytes;
 
     /// <summary>
     /// The key of the internal row for the write's idempotency record; <see langword="null"/> if the write has no
     /// idempotency token.
     /// </summary>
-    public string? RecordKey => transaction.IdempotencyToken is null ? null : Keys[^1];
+    public string? RecordKey => request.IdempotencyToken is null ? null : Keys[^1];
 
     /// <summary>The keys that are read to evaluate the write.</summary>
-    public List<string> Keys { get; } = KeysOf(transaction);
+    public List<string> Keys { get; } = KeysOf(request);
 
     /// <summary>Replies with the evaluated outcome, unless a reply was sent.</summary>
     public void AnswerAsEvaluated(MasterView? view, CommittedPosition committed)
@@ -74,7 +60,7 @@ internal sealed class WaitingWrite(
                 evaluation.Results,
                 evaluation.Failed,
                 evaluation.IsReplay,
-                evaluation.Run,
+                evaluation.Pipelines,
                 committed
             )
         );
@@ -92,27 +78,10 @@ internal sealed class WaitingWrite(
     }
 
     // The key of the idempotency record comes last.
-    private static List<string> KeysOf(Transaction transaction)
+    private static List<string> KeysOf(PrimaryRequest request)
     {
-        var keys = new List<string>(transaction.KeyCount);
-        foreach (Write operation in transaction.Operations)
-        {
-            keys.Add(operation.Key);
-        }
-
-        // The condition of a run of commands is only a placeholder (see Transaction.OfRun). It is never evaluated here,
-        // so its key need not be read.
-        foreach (KeyCondition condition in transaction.Commands is null ? transaction.Conditions : [])
-        {
-            keys.Add(condition.Key);
-        }
-
-        foreach (Command command in transaction.Commands ?? [])
-        {
-            keys.AddRange(command.AllKeys);
-        }
-
-        if (transaction.IdempotencyToken is { } token)
+        List<string> keys = request.ListKeys();
+        if (request.IdempotencyToken is { } token)
         {
             keys.Add(token.IsShortLived ? InternalKeys.ShortIdempotencyRecord(token.Key) : token.Key);
         }
@@ -122,18 +91,9 @@ internal sealed class WaitingWrite(
 
     private void Answer(WriteReply reply)
     {
-        if (!_reply.TrySetResult(reply))
+        if (_reply.TrySetResult(reply))
         {
-            return;
-        }
-
-        if (expiredVersion is null)
-        {
-            instruments.WriteAnswered(reply.Status);
-        }
-        else if (reply.Status == WriteOutcome.Deleted)
-        {
-            instruments.EntryExpired();
+            instruments?.WriteAnswered(reply.Status);
         }
     }
 }
@@ -150,7 +110,7 @@ internal sealed class WaitingWrite(
 /// <param name="Failed">The indexes of the conditions that do not hold.</param>
 /// <param name="Detail">A text for the caller.</param>
 /// <param name="IsReplay">Whether this is the stored outcome of an earlier request.</param>
-/// <param name="Run">The result of a run of commands.</param>
+/// <param name="Pipelines">The results of a <see cref="CommandRequest"/>, if it is acknowledged.</param>
 internal sealed record WriteEvaluation(
     WriteOutcome Status,
     LogPosition Version = default,
@@ -159,7 +119,7 @@ internal sealed record WriteEvaluation(
     int[]? Failed = null,
     string? Detail = null,
     bool IsReplay = false,
-    RunResult? Run = null
+    PipelineResult[]? Pipelines = null
 )
 {
     /// <summary>True if the write was carried out; false if it was refused or found no key.</summary>

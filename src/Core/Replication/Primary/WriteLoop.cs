@@ -38,7 +38,7 @@ internal sealed class WriteLoop(
 
     private static readonly TimeSpan SlowScriptTime = TimeSpan.FromMilliseconds(50);
 
-    // The time for which eviction may delay a batch. It is longer if Redis commands would otherwise be refused.
+    // The time for which making room may delay a batch. It is longer if writes would otherwise be refused.
     private static readonly TimeSpan MaxEvictionTime = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan MaxUrgentEvictionTime = TimeSpan.FromSeconds(1);
     private const int MinUrgentEvictionSteps = 8; // so that a stall of the disk or the process causes no OOM
@@ -65,11 +65,6 @@ internal sealed class WriteLoop(
             if (usage.IsQuotaReached)
             {
                 problems |= PrimaryProblems.QuotaReached;
-            }
-
-            if (usage.IsRedisQuotaReached)
-            {
-                problems |= PrimaryProblems.RedisQuotaReached;
             }
 
             if (usage.Idempotency.IsFull || usage.ShortIdempotency.IsFull)
@@ -104,21 +99,14 @@ internal sealed class WriteLoop(
                 IsHalfFull: state.ShortIdempotencySize >= maxShortBytes / 2
             );
 
-            // Redis commands that add data are refused at 90 % of the quota. The last 10 % are reserved for HTTP
-            // writes.
-            return new StoreUsage(
-                IsQuotaReached: state.LiveBytes >= quota,
-                idempotency,
-                shortIdempotency,
-                IsRedisQuotaReached: state.LiveBytes >= quota - (quota / 10)
-            );
+            return new StoreUsage(IsQuotaReached: state.LiveBytes >= quota, idempotency, shortIdempotency);
         }
     }
 
     /// <summary>Orders a write. Completes when it is acknowledged or refused, or its outcome is unknown.</summary>
     public Task<WriteReply> WriteAsync(WriteRequest request, CancellationToken cancellationToken)
     {
-        var write = new WaitingWrite(request.Transaction, context.Instruments)
+        var write = new WaitingWrite(request.Request, context.Instruments)
         {
             ArrivedAt = context.Timestamp,
             Cancellation = cancellationToken,
@@ -192,7 +180,7 @@ internal sealed class WriteLoop(
 
         _inFlight = null;
         primary.SetReady();
-        await EvictAsync();
+        await MakeRoomAsync();
         while (!primary.HasEnded)
         {
             TimeSpan slowPauseLeft = _slowPause - context.TimeSince(_slowPauseBeganAt);
@@ -220,7 +208,7 @@ internal sealed class WriteLoop(
                 }
             }
 
-            await EvictAsync();
+            await MakeRoomAsync();
         }
     }
 
@@ -235,15 +223,15 @@ internal sealed class WriteLoop(
         Wake();
     }
 
-    // Eviction does not wait in the queue, where fast writers would outrun it.
-    private async Task EvictAsync()
+    // Deletes dropped pages, and evicts keys. Neither waits in the queue, where fast writers would outrun it.
+    private async Task MakeRoomAsync()
     {
         long beganAt = context.Timestamp;
         int steps = 0;
-        while (primary.CanAcknowledgeWrites && await primary.Eviction.NextStepAsync() is { } step)
+        while (primary.CanAcknowledgeWrites && await NextStepForRoomAsync() is { } step)
         {
             MasterView view = primary.View;
-            var write = new WaitingWrite(step, context.Instruments);
+            var write = new WaitingWrite(step);
             await WriteBatchAsync([write]);
             WriteReply reply = await write.Reply;
             primary.Eviction.OnDone(reply);
@@ -252,7 +240,7 @@ internal sealed class WriteLoop(
             // A step that was refused because the view has changed is repeated. The next batch could get OOM otherwise.
             bool hasFailed = reply.Status != WriteOutcome.Done && primary.View == view;
             TimeSpan elapsed = context.TimeSince(beganAt);
-            bool isTimeUp = Usage.IsRedisQuotaReached
+            bool isTimeUp = Usage.IsQuotaReached
                 ? elapsed >= MaxUrgentEvictionTime && steps >= MinUrgentEvictionSteps
                 : elapsed >= MaxEvictionTime;
             if (hasFailed || (isTimeUp && !_queue.IsEmpty))
@@ -261,6 +249,10 @@ internal sealed class WriteLoop(
             }
         }
     }
+
+    // Dropped pages go first. Otherwise eviction would empty the cache to make room for them.
+    private async ValueTask<PrimaryRequest?> NextStepForRoomAsync() =>
+        await primary.Tasks.NextUrgentStepsAsync(primary.Eviction.NeedsRoom) ?? await primary.Eviction.NextStepAsync();
 
     // Takes the writes of the next batch from the queue. Refuses and omits those whose sender no longer waits for the
     // reply. Otherwise the writes of clients that have left could occupy the primary for minutes.
@@ -332,6 +324,7 @@ internal sealed class WriteLoop(
         }
 
         _inFlight = null;
+        context.Instruments.EntriesExpired(evaluated.ExpiredKeys);
         if (evaluated.Messages.Length > 0)
         {
             onPublished(evaluated.Messages);
@@ -358,68 +351,51 @@ internal sealed class WriteLoop(
         long beganAt = context.Timestamp;
         MasterView view = primary.View;
         LogPosition logEnd = primary.Log.Last;
-        DateTimeOffset now = context.UtcNow;
         StoreUsage usage = Usage;
-        var builder = new BatchBuilder(states, logEnd, view.Epoch, now, usage) { History = view.History };
+        List<WaitingWrite> fitting = writes[..fittingCount];
+        List<WaitingWrite> commands = fitting.FindAll(static write => write.Request is CommandRequest);
 
-        // All writes of a batch are concurrent, so the runs may come last.
-        List<WaitingWrite> runs = [];
-        foreach (WaitingWrite write in writes.Take(fittingCount))
+        // Another thread must not use the node's random number generator.
+        bool isHeavy = commands.Exists(write => BatchPlanner.IsHeavy(write, states));
+        Random random = isHeavy ? new Random(context.Random.Next()) : context.Random;
+        var keys = new KeySpace(states, context.UtcNow, context.Time, random)
         {
-            if (write.Transaction.Commands is not null && context.Settings.Commands is not null)
-            {
-                runs.Add(write);
-            }
-            else
-            {
-                write.Evaluation = builder.Evaluate(write);
-            }
-        }
-
-        if (runs.Count == 0)
-        {
-            _evaluationTime += context.TimeSince(beganAt);
-            return new EvaluatedBatch(view, logEnd, builder.ToBatch(), Messages: []);
-        }
-
-        // Another thread must not use the node's source of chance.
-        bool isHeavy = runs.Exists(run => BatchPlanner.IsHeavy(run.Transaction, states));
-        var keys = new KeySpace(states, now, context.Time, isHeavy ? new Random(context.Random.Next()) : context.Random)
-        {
-            Store = context.Store,
             FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
-            IsRedisQuotaReached = usage.IsRedisQuotaReached,
+            IsQuotaReached = usage.IsQuotaReached,
         };
-        var evaluator = new RunEvaluator(
-            builder,
-            keys,
-            context.Settings.Commands!,
-            usage,
-            isHeavy ? context.Time : null
-        );
-        if (isHeavy && context.Settings.CommandThread is { } thread)
+        var builder = new BatchBuilder(keys, logEnd, usage) { History = view.History };
+
+        // All writes of a batch are concurrent, so the commands may come last.
+        foreach (WaitingWrite write in fitting.Where(static write => write.Request is Transaction))
         {
-            await thread.RunAsync(() => evaluator.Evaluate(runs), keys.Clock);
+            write.Evaluation = builder.Evaluate(write);
+        }
+
+        if (isHeavy)
+        {
+            await PipelineEvaluator.RunOnAsync(context.Settings.CommandThread, context, keys, evaluator =>
+                builder.Evaluate(commands, evaluator)
+            );
             PauseSlowWritesIfOthersWaited(writes, beganAt);
         }
         else
         {
-            evaluator.Evaluate(runs);
+            builder.Evaluate(commands, new PipelineEvaluator(keys, context, isTimed: false));
             _evaluationTime += context.TimeSince(beganAt);
         }
 
-        return new EvaluatedBatch(view, logEnd, builder.ToBatch(), [.. keys.Messages]);
+        return new EvaluatedBatch(view, logEnd, builder.ToBatch(), [.. keys.Messages], keys.ExpiredKeys.Count);
     }
 
     // Returns the writes that were not evaluated to the queue. If a slow script has ended the batch, the scripts behind
     // it count as slow too. Otherwise many new clients with endless scripts would all come before the other writes.
     private void ReturnToQueue(List<WaitingWrite> writes)
     {
-        WaitingWrite? last = writes.FindLast(static write => write.Evaluation?.Run is not null);
-        TimeSpan lastTime = last?.Evaluation!.Run!.Times?.LastOrDefault() ?? TimeSpan.Zero;
+        WaitingWrite? last = writes.FindLast(static write => write.Evaluation?.Pipelines?.Length > 0);
+        TimeSpan lastTime = last?.Evaluation!.Pipelines![^1].Results.LastOrDefault().Time ?? TimeSpan.Zero;
         foreach (WaitingWrite write in writes.Where(static write => write.Evaluation is null))
         {
-            bool becomesSlow = lastTime > SlowScriptTime && !write.IsSlow && write.Transaction.HasScript;
+            bool becomesSlow = lastTime > SlowScriptTime && !write.IsSlow && write.Request.HasScript;
             if (becomesSlow)
             {
                 write.ExpectedTime = lastTime;
@@ -509,8 +485,7 @@ internal sealed class WriteLoop(
 
     private async Task VerifyAndAnswerAsync(List<WaitingWrite> writes)
     {
-        bool mayUseLease = writes.TrueForAll(static write => write.Transaction.IsRead);
-        if ((mayUseLease && lease.IsHeldIn(primary.View)) || await primary.Verifier.VerifyAsync())
+        if (await primary.Verifier.VerifyAsync())
         {
             AnswerIfAcknowledgeable(writes);
         }
@@ -546,7 +521,13 @@ internal sealed class WriteLoop(
     }
 
     // The result of writes that were evaluated in a view and at an end of the log. Batch is null if they wrote nothing.
-    private sealed record EvaluatedBatch(MasterView View, LogPosition LogEnd, Batch? Batch, Message[] Messages);
+    private sealed record EvaluatedBatch(
+        MasterView View,
+        LogPosition LogEnd,
+        Batch? Batch,
+        Message[] Messages,
+        int ExpiredKeys
+    );
 
     // A batch that is in the log and not applied yet, with the writes that wait for it.
     private sealed record InFlightBatch(List<WaitingWrite> Writes, long BeganAt, BatchTrace? Trace = null);

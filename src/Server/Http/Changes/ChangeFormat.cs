@@ -99,7 +99,7 @@ internal sealed class ChangeFormat(bool isServerSentEvents)
         }
 
         // An error for the whole stream would stop each watcher at this key for good.
-        ApiProblem? paged = value is null ? null : ApiProblem.IfPaged(entry.Key, entry.ContentType);
+        ApiProblem? paged = value is null ? null : ApiProblem.IfPaged(entry.Key, entry.Format);
         byte[] json = JsonWithoutValue(entry, id, paged?.Detail);
         if (value is null || paged is not null)
         {
@@ -140,7 +140,7 @@ internal sealed class ChangeFormat(bool isServerSentEvents)
             json.WriteBoolean("deleted", entry.IsTombstone);
             if (!entry.IsTombstone)
             {
-                json.WriteString("contentType", KnownHeaders.MediaTypeOf(entry.ContentType));
+                json.WriteString("contentType", KnownHeaders.MediaTypeOf(entry.Format));
                 json.WriteNumber("size", entry.ValueBytes);
                 if (entry.ExpiresAt is { } at)
                 {

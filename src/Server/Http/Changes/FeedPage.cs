@@ -95,27 +95,27 @@ internal sealed class FeedPage
         long bytes = 0;
         foreach (Entry entry in result.Entries)
         {
-            long formattedBytes = FormattedBytes(entry.Key, entry.ContentType, entry.Value?.Length ?? 0);
+            long formattedBytes = FormattedBytes(entry.Key, entry.Format, entry.Value?.Length ?? 0);
             bytes += entry.SizeBytes + (FormatCount * formattedBytes);
         }
 
         foreach (EntryHead head in result.Heads ?? [])
         {
-            long formattedBytes = FormattedBytes(head.Key, head.ContentType, valueBytes: 0);
+            long formattedBytes = FormattedBytes(head.Key, head.Format, valueBytes: 0);
             bytes += head.SizeBytes + (FormatCount * formattedBytes);
         }
 
         return bytes;
     }
 
-    private static long FormattedBytes(string key, string? contentType, int valueBytes)
+    private static long FormattedBytes(string key, ValueFormat format, int valueBytes)
     {
         long maxKeyBytes = 3L * key.Length; // as UTF-8
         long base64Bytes = valueBytes * 4L / 3;
-        long bytes = FormatOverheadBytes + maxKeyBytes + (contentType?.Length ?? 0) + base64Bytes;
+        long bytes = FormatOverheadBytes + maxKeyBytes + KnownHeaders.MediaTypeOf(format).Length + base64Bytes;
 
         // A paged key has an error in the place of its value, which names the key again.
-        return PagedValues.TreeOf(contentType) is null ? bytes : 2 * bytes;
+        return format.Tree is null ? bytes : 2 * bytes;
     }
 }
 

@@ -137,7 +137,7 @@ internal sealed class ListRoutes(IDiststore diststore)
 
     private static void WriteValue(Utf8JsonWriter json, ListedKey listed)
     {
-        if (ApiProblem.IfPaged(listed.Key, listed.ContentType) is { } paged)
+        if (ApiProblem.IfPaged(listed.Key, listed.Format) is { } paged)
         {
             json.WriteString("valueError", paged.Detail);
             return;
@@ -160,7 +160,7 @@ internal sealed class ListRoutes(IDiststore diststore)
                 json.WriteString("key", listed.Key);
                 json.WriteString("version", listed.Version.ToString());
                 json.WriteNumber("size", listed.SizeBytes);
-                json.WriteString("contentType", KnownHeaders.MediaTypeOf(listed.ContentType));
+                json.WriteString("contentType", KnownHeaders.MediaTypeOf(listed.Format));
                 json.WriteString("expiresAt", listed.ExpiresAt is { } at ? Rfc3339.Format(at) : null);
                 if (fields == ListFields.Values)
                 {

@@ -90,7 +90,7 @@ internal sealed class MultiGetRoutes(
 
         for (int i = 0; i < result.Entries.Count; i++)
         {
-            if (ApiProblem.IfPaged(query.Keys[i], result.Entries[i]?.ContentType) is { } paged)
+            if (ApiProblem.IfPaged(query.Keys[i], result.Entries[i]?.Format) is { } paged)
             {
                 await Problems.WriteAsync(context, paged with { Read = result.Read });
                 return;
@@ -159,7 +159,7 @@ internal sealed class MultiGetRoutes(
             json.WriteStartObject();
             json.WriteString("key", keys[i]);
             json.WriteString("version", entry.Version.ToString());
-            json.WriteString("contentType", KnownHeaders.MediaTypeOf(entry.ContentType));
+            json.WriteString("contentType", KnownHeaders.MediaTypeOf(entry.Format));
             json.WriteNumber("size", entry.Value!.Length);
             json.WriteBase64String("value", entry.Value);
             json.WriteString("expiresAt", entry.ExpiresAt is { } at ? Rfc3339.Format(at) : null);
@@ -186,7 +186,7 @@ internal sealed class MultiGetRoutes(
             return MissingEntryBytes;
         }
 
-        int textLength = key.Length + KnownHeaders.MediaTypeOf(entry.ContentType).Length;
+        int textLength = key.Length + KnownHeaders.MediaTypeOf(entry.Format).Length;
         int base64Bytes = (int)(4L * (entry.Value!.Length + 2L) / 3);
         return EntryOverheadBytes + (MaxEscapeBytes * textLength) + base64Bytes;
     }

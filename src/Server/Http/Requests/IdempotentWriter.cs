@@ -24,7 +24,7 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
     /// returns a refusal as outdated to the client. Otherwise uses a recent position that this process knows, and after
     /// such a refusal sends the write again with a newer position.
     /// </summary>
-    public ValueTask<WriteResult> WriteAsync(HttpContext context, Transaction transaction)
+    public ValueTask<WriteResult> WriteAsync(HttpContext context, PrimaryRequest transaction)
     {
         if (transaction.IdempotencyToken is null)
         {
@@ -32,7 +32,11 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
         }
 
         IHeaderDictionary headers = context.Request.Headers;
-        transaction = transaction with { IsRepeat = headers[KnownHeaders.IdempotencyRepeat] == KnownHeaders.True };
+        if (headers[KnownHeaders.IdempotencyRepeat] == KnownHeaders.True)
+        {
+            transaction = transaction.As(Attempt.Repeat);
+        }
+
         if (!headers.ContainsKey(KnownHeaders.IdempotencyPosition))
         {
             return WriteWithOwnPositionAsync(transaction, context.RequestAborted);
@@ -43,7 +47,7 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
     }
 
     private async ValueTask<WriteResult> WriteWithOwnPositionAsync(
-        Transaction transaction,
+        PrimaryRequest transaction,
         CancellationToken cancellationToken
     )
     {

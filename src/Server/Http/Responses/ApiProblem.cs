@@ -1,4 +1,6 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
 using Diststore.Server.Limits;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
@@ -110,9 +112,9 @@ internal sealed record ApiProblem(
     /// Returns the error for a read of a key's value if the key is paged; otherwise null. The stored value of such a
     /// key is empty, and must never be shown.
     /// </summary>
-    public static ApiProblem? IfPaged(string key, string? mediaType)
+    public static ApiProblem? IfPaged(string key, ValueFormat? format)
     {
-        if (PagedValues.TreeOf(mediaType) is null)
+        if (format?.Tree is null)
         {
             return null;
         }

@@ -1,11 +1,13 @@
+using System.Text.RegularExpressions;
 using Diststore.Core.Model.Entries;
+using Diststore.Redis.Types;
 using Diststore.Server.Formats;
 using Microsoft.Extensions.Primitives;
 
 namespace Diststore.Server.Http.Responses;
 
 /// <summary>Header names and values.</summary>
-internal static class KnownHeaders
+internal static partial class KnownHeaders
 {
     public const string NodeName = "Diststore-Node";
 
@@ -50,13 +52,23 @@ internal static class KnownHeaders
     public static readonly StringValues Json = "application/json";
 
     private const string OctetStream = "application/octet-stream";
+    private const string CollectionPrefix = "application/vnd.diststore.";
     private const int MaxContentTypeLength = 255;
 
     /// <summary>
     /// Returns the media type of a stored value; <c>application/octet-stream</c> if it has none (RFC 9110, section
     /// 8.3).
     /// </summary>
-    public static string MediaTypeOf(string? stored) => string.IsNullOrEmpty(stored) ? OctetStream : stored;
+    public static string MediaTypeOf(ValueFormat format)
+    {
+        if (format.Type == 0)
+        {
+            return string.IsNullOrEmpty(format.ContentType) ? OctetStream : format.ContentType;
+        }
+
+        string type = CollectionPrefix + CollectionValues.NameOf(CollectionValues.KindOf(format));
+        return format.Tree is null ? type : $"{type}; length={format.Length}; tree={format.Tree}";
+    }
 
     /// <summary>Returns the reason why a media type cannot be stored, or null.</summary>
     public static string? ProblemWithContentType(string type)
@@ -71,11 +83,15 @@ internal static class KnownHeaders
             return "the Content-Type has characters other than visible ASCII";
         }
 
-        if (PagedValues.TreeOf(type) is not null)
+        // Readers would take such a plain value for a collection.
+        if (CollectionTypes().IsMatch(type))
         {
-            return "the Content-Type is that of a paged key, which only Redis commands can write";
+            return "the Content-Type is that of a collection, which only Redis commands can write";
         }
 
         return null;
     }
+
+    [GeneratedRegex(@"^ *application/vnd\.diststore\.(hash|list|set|zset|stream) *(;|$)", RegexOptions.IgnoreCase)]
+    private static partial Regex CollectionTypes();
 }

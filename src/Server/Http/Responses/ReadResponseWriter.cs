@@ -1,4 +1,7 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Nodes;
+using Diststore.Redis.Types;
 using Diststore.Server.Connections;
 using Diststore.Server.Formats;
 using Diststore.Server.Http.Routing;
@@ -53,12 +56,12 @@ internal sealed class ReadResponseWriter(ServerOptions options)
         Entry entry = result.Entry!;
         ReadOnlyMemory<byte> body = entry.Value!;
         HttpRequest request = context.Request;
-        if (ApiProblem.IfPaged(entry.Key, entry.ContentType) is { } paged && !request.IsHead())
+        if (ApiProblem.IfPaged(entry.Key, entry.Format) is { } paged && !request.IsHead())
         {
             return Problems.WriteAsync(context, paged with { Read = result });
         }
 
-        string mediaType = KnownHeaders.MediaTypeOf(entry.ContentType);
+        string mediaType = KnownHeaders.MediaTypeOf(entry.Format);
         byte[]? json = ToJsonIfAccepted(context, entry);
         if (json is not null)
         {
@@ -102,7 +105,7 @@ internal sealed class ReadResponseWriter(ServerOptions options)
     // collection is malformed. For every collection, also sets the header Vary, because the response depends on Accept.
     private static byte[]? ToJsonIfAccepted(HttpContext context, Entry entry)
     {
-        ValueKind kind = CollectionValues.KindOf(entry.ContentType);
+        ValueKind kind = CollectionValues.KindOf(entry.Format);
         if (kind == ValueKind.String)
         {
             return null;

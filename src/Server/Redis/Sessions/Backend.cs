@@ -1,10 +1,10 @@
 using System.Collections.Concurrent;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
-using Diststore.Server.Redis.Blocking;
-using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Pushes;
-using Diststore.Server.Redis.Sentinel;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.PubSub;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Redis.Sessions;
@@ -30,20 +30,20 @@ internal sealed class Backend
     )
     {
         Cluster = new ClusterCalls(store, time, logger, stopping);
-        Runs = new RunSender(Cluster, random, maxValueBytes);
+        Sender = new PipelineSender(Cluster, random, maxValueBytes);
         Guid processId = RandomIds.Create(random);
-        Receipts = new ReceiptSender(Cluster, Runs, processId);
+        Receipts = new ReceiptSender(Cluster, Sender, processId);
         Waiters = new Waiters(time);
         Messages = new MessageRouter(Cluster, Pushes, Receipts, (IMessageBus)store, processId);
         Tracker = new KeyTracker(Cluster, Pushes, Messages, Waiters);
-        Announcer = new PrimaryAnnouncer(this);
+        Announcer = new PrimaryAnnouncer(Cluster, Messages, OnPrimaryLost);
         Random = random;
         MaxValueBytes = maxValueBytes;
     }
 
     public ClusterCalls Cluster { get; }
 
-    public RunSender Runs { get; }
+    public PipelineSender Sender { get; }
 
     public PushMessages Pushes { get; } = new();
 
@@ -58,7 +58,7 @@ internal sealed class Backend
     public PrimaryAnnouncer Announcer { get; }
 
     /// <summary>Evaluates the reads that need no pages.</summary>
-    public CommandEvaluator Evaluator { get; } = new();
+    public CommandEngine Engine { get; } = new();
 
     public Random Random { get; }
 
@@ -75,9 +75,6 @@ internal sealed class Backend
 
     public SlowLog SlowLog { get; } = new();
 
-    /// <summary>For each database, the key after which the next RANDOMKEY chooses. Races do no harm.</summary>
-    public string?[] RandomKeyPositions { get; } = new string?[Databases.Count];
-
     /// <summary>The limit for the connections of both protocols.</summary>
     public int? MaxConnections { get; init; }
 
@@ -89,4 +86,12 @@ internal sealed class Backend
 
     /// <summary>Returns the id of a new session.</summary>
     public int NextSessionId() => Interlocked.Increment(ref _lastSessionId);
+
+    private void OnPrimaryLost()
+    {
+        foreach (Session session in Sessions.Values)
+        {
+            session.OnPrimaryLost();
+        }
+    }
 }

@@ -1,5 +1,6 @@
-using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Protocol;
+using Diststore.Redis.Commands;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.PubSub;
 
 namespace Diststore.Server.Redis.Sessions;
 
@@ -16,7 +17,7 @@ internal enum Rights
 /// <summary>
 /// The connection of a <see cref="Session"/>. The connection provides authentication, memory and scheduling.
 /// </summary>
-internal interface IClient
+internal interface IClient : ISubscriber
 {
     /// <summary>The address and the port of the client.</summary>
     string Address { get; }
@@ -33,12 +34,6 @@ internal interface IClient
     /// <summary>The rights of the client's access token; all rights if the server requires no access token.</summary>
     Rights Rights { get; }
 
-    /// <summary>
-    /// The prefix that the client's access token requires of each key; empty if all keys are allowed. The prefix is
-    /// compared with the stored key, which <see cref="Databases.ToStored"/> builds from the key that the client sends.
-    /// </summary>
-    string AllowedKeyPrefix { get; }
-
     /// <summary>True if clients need an access token.</summary>
     bool RequiresToken { get; }
 
@@ -53,12 +48,6 @@ internal interface IClient
 
     /// <summary>Forgets the access token.</summary>
     void LogOut();
-
-    /// <summary>
-    /// Reserves memory for the unsent replies. <paramref name="totalBytes"/> is the size of all unsent replies,
-    /// including the bytes that are already reserved. Returns false at the memory limit.
-    /// </summary>
-    bool TryHoldReplies(int totalBytes);
 
     /// <summary>
     /// Reserves memory for the waiting commands and their prepared replies. <paramref name="totalBytes"/> is the size
@@ -98,9 +87,6 @@ internal interface IClient
     /// Returns false if that stays in doubt. The session does not wait for the result.
     /// </summary>
     Task<bool> ConfirmRepliesAsync();
-
-    /// <summary>Closes the connection soon. Other threads may call only this method, and read properties.</summary>
-    void Disconnect();
 
     /// <summary>Lets other connections run.</summary>
     ValueTask YieldAsync();

@@ -1,16 +1,16 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Server.Redis.Blocking;
-using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Protocol;
-using Diststore.Server.Redis.Pushes;
-using Diststore.Server.Redis.Sentinel;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.Handlers;
+using Diststore.Server.Redis.PubSub;
 
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
 /// The state of one client: its database, its transaction and its watched keys. A command first waits here as a
-/// request. The session then checks the request, and passes it to the <see cref="Pipeline"/> as a step. A token here is
-/// the client's access token. The session knows no sockets. Not thread-safe.
+/// request. The session then checks the request, and passes it to the <see cref="CommandQueue"/> as a step. A token
+/// here is the client's access token. The session knows no sockets. Not thread-safe.
 /// </summary>
 internal sealed class Session
 {
@@ -20,24 +20,24 @@ internal sealed class Session
     private static readonly byte[] QueuedReply = "+QUEUED\r\n"u8.ToArray();
 
     private readonly bool _readsCopies;
-    private readonly Pipeline _pipeline;
-    private readonly ClientRuns _runs;
+    private readonly CommandQueue _queue;
+    private readonly ClientPipelines _pipelines;
 
-    // Builds a "known" reply: one that needs no call to the cluster. That reply then waits in the pipeline behind
+    // Builds a "known" reply: one that needs no call to the cluster. That reply then waits in the queue behind
     // earlier commands. The protocol of this writer is the one that the client has chosen.
     private readonly RespWriter _knownReply = new();
-    private readonly Queue<RespRequest> _requests = new(); // received, but not yet in the pipeline
+    private readonly Queue<RespRequest> _requests = new(); // received, but not yet in the queue
     private readonly Dictionary<string, LogPosition> _watchedVersions = [];
     private int _requestBytes;
     private int _watchedBytes;
 
-    // True if the pipeline gets no further commands until it is empty. The reason is a command such as WATCH or
-    // SUBSCRIBE at the end of the pipeline, which changes the meaning of the following commands.
-    private bool _waitsForPipeline;
+    // True if the queue gets no further commands until it is empty. The reason is a command such as WATCH or
+    // SUBSCRIBE at the end of the queue, which changes the meaning of the following commands.
+    private bool _waitsForQueue;
     private PushCommands? _pushCommands; // created by the first command for subscriptions or tracking
     private bool _hasWatchFailed; // true if a WATCH has not learned the versions of its keys
     private ReplyMode _replyMode; // chosen by CLIENT REPLY
-    private bool _isSilent; // true if the command that is added to the pipeline gets no reply
+    private bool _isSilent; // true if the command that is added to the queue gets no reply
     private Multi? _multi; // the open transaction; null outside MULTI
     private CommandInfo? _firstCommand; // apart from AUTH and HELLO
 
@@ -49,13 +49,15 @@ internal sealed class Session
         Backend = backend;
         Connection = client;
         _readsCopies = readsCopies;
-        _runs = new ClientRuns(backend.Runs, client, onTimed: (command, time) =>
-            backend.SlowLog.OnEvaluated(this, command, time)
+        _pipelines = new ClientPipelines(
+            backend.Sender,
+            () => client.Disconnected,
+            onSlow: (command, time) => backend.SlowLog.OnEvaluated(this, command, time)
         );
-        _pipeline = new Pipeline(backend, client, _runs, Replies)
+        _queue = new CommandQueue(backend, client, _pipelines, Replies)
         {
-            // Tracks the keys again, because an earlier write of the same run may have just invalidated them.
-            OnRunCommandAnswered = TrackReadKeys,
+            // Tracks the keys again, because an earlier write of the same pipeline may have just invalidated them.
+            OnCommandAnswered = TrackReadKeys,
             OnSetupFailed = OnSetupFailed,
             Close = Close,
         };
@@ -92,7 +94,7 @@ internal sealed class Session
         {
             if (_pushCommands is null)
             {
-                _pushCommands = new PushCommands(Backend, new Mailbox(Server.Id, Connection), Replies);
+                _pushCommands = new PushCommands(Backend, Connection, new Mailbox(Server.Id, Connection), Replies);
                 Backend.Pushes.Add(_pushCommands.Mailbox);
             }
 
@@ -104,16 +106,16 @@ internal sealed class Session
     public RespWriter Replies { get; } = new();
 
     /// <summary>True if a command waits for <see cref="ExecuteAsync"/>.</summary>
-    public bool HasCommands => _requests.Count + _pipeline.Count > 0;
+    public bool HasCommands => _requests.Count + _queue.Count > 0;
 
-    /// <inheritdoc cref="Pipeline.ReceiptSettled"/>
-    public Task ReceiptSettled => _pipeline.ReceiptSettled;
+    /// <inheritdoc cref="CommandQueue.ReceiptSettled"/>
+    public Task ReceiptSettled => _queue.ReceiptSettled;
 
     /// <summary>True if the connection ends after the waiting commands.</summary>
     public bool IsClosing { get; private set; }
 
     /// <summary>The approximate memory of the waiting commands, in bytes.</summary>
-    public int WaitingBytes => _requestBytes + _pipeline.SizeBytes;
+    public int WaitingBytes => _requestBytes + _queue.SizeBytes;
 
     /// <summary>The memory of the waiting commands, the open transaction and the watched keys, in bytes.</summary>
     public int HeldBytes => WaitingBytes + _watchedBytes + (_multi?.SizeBytes ?? 0);
@@ -142,13 +144,13 @@ internal sealed class Session
     private bool IsResp2Subscriber => IsSubscribed && _knownReply.Protocol == 2;
 
     /// <summary>
-    /// Moves pushes of about <paramref name="maxBytes"/> in total from the mailbox to the replies, unless the pipeline
+    /// Moves pushes of about <paramref name="maxBytes"/> in total from the mailbox to the replies, unless the queue
     /// has a command that does not block. Otherwise the invalidation of a key could overtake a reply that has the key's
     /// former value.
     /// </summary>
     public void TakePushes(int maxBytes)
     {
-        if (_pipeline.Count == 0 || _pipeline.IsBlocking)
+        if (_queue.Count == 0 || _queue.IsBlocking)
         {
             _pushCommands?.Mailbox.MoveTo(Replies, Replies.Length + maxBytes);
         }
@@ -187,40 +189,40 @@ internal sealed class Session
     public void CloseWith(string error)
     {
         Close();
-        _pipeline.Clear();
+        _queue.Clear();
         EndTransactionAndWatch();
         Replies.Error(error);
     }
 
     /// <summary>
-    /// Executes at least one waiting command. Returns after <see cref="Pipeline.MaxCommandsAtOnce"/> steps, or when the
-    /// replies must be sent.
+    /// Executes at least one waiting command. Returns after <see cref="CommandQueue.MaxCommandsAtOnce"/> steps, or when
+    /// the replies must be sent.
     /// </summary>
     public async ValueTask ExecuteAsync()
     {
-        for (int i = 0; i < Pipeline.MaxCommandsAtOnce && HasCommands; i++)
+        for (int i = 0; i < CommandQueue.MaxCommandsAtOnce && HasCommands; i++)
         {
-            if (i > 0 && !_pipeline.TryReserveNextReply())
+            if (i > 0 && !_queue.TryReserveNextReply())
             {
                 break;
             }
 
-            bool hadFailed = _pipeline.HasFailed;
+            bool hadFailed = _queue.HasFailed;
 
-            // Pushes are sent only while the pipeline is empty. So while pushes wait, the pipeline must run empty
+            // Pushes are sent only while the queue is empty. So while pushes wait, the queue must run empty
             // before it is filled again.
-            if (_pipeline.Count == 0 || !HasWaitingPushes)
+            if (_queue.Count == 0 || !HasWaitingPushes)
             {
-                FillPipeline();
+                FillQueue();
             }
 
-            if (_pipeline.Count > 0)
+            if (_queue.Count > 0)
             {
-                await _pipeline.ExecuteAsync();
+                await _queue.ExecuteAsync();
             }
 
-            TakePushes(Pipeline.MaxBytes);
-            if (_pipeline.HasFailed && !hadFailed)
+            TakePushes(CommandQueue.MaxBytes);
+            if (_queue.HasFailed && !hadFailed)
             {
                 // The commands in the socket have waited as long as the failed command, so they must fail too. They are
                 // taken now, because otherwise OnDrained below would clear HasFailed before they run.
@@ -235,8 +237,8 @@ internal sealed class Session
 
         if (!HasCommands)
         {
-            _pipeline.OnDrained();
-            if (_requests.Capacity > Pipeline.MaxCommandsAtOnce * 2)
+            _queue.OnDrained();
+            if (_requests.Capacity > CommandQueue.MaxCommandsAtOnce * 2)
             {
                 _requests.TrimExcess();
             }
@@ -245,15 +247,13 @@ internal sealed class Session
 
     // The rows of SessionCommands call the following methods.
 
-    public KeyScans NewScan() => new(Backend.Cluster, Connection, Server.Database, Replies);
-
     // Inside MULTI, the reply is a known one.
     public ServerInfo NewInfo() => new(Backend, Connection, Server.Database, _multi is null ? Replies : _knownReply);
 
     public SentinelCommands NewSentinel() => new(Backend, Connection, Replies);
 
     public Task<Failure?> FlushAsync(byte[][] arguments, int? database) =>
-        new Flush(Backend, Connection, database, _runs, Replies).ExecuteAsync(arguments);
+        new Flush(Backend, Connection, database, _pipelines, Replies).ExecuteAsync(arguments);
 
     public Failure? BeginTransaction()
     {
@@ -401,45 +401,45 @@ internal sealed class Session
         return null;
     }
 
-    // Moves requests to the pipeline, and stops at a request that depends on the results of earlier requests.
-    private void FillPipeline()
+    // Moves requests to the queue, and stops at a request that depends on the results of earlier requests.
+    private void FillQueue()
     {
-        if (_pipeline.Count == 0)
+        if (_queue.Count == 0)
         {
-            _waitsForPipeline = false;
+            _waitsForQueue = false;
         }
 
-        while (!_waitsForPipeline && _pipeline.SizeBytes < Pipeline.MaxBytes && _requests.Count > 0)
+        while (!_waitsForQueue && _queue.SizeBytes < CommandQueue.MaxBytes && _requests.Count > 0)
         {
             RespRequest request = _requests.Peek();
-            CommandInfo? info = request.Error is null ? CommandTable.Find(request.Arguments[0]) : null;
+            CommandInfo? info = request.Error is null ? SessionCommands.Table.Find(request.Arguments[0]) : null;
 
-            if (_pipeline.Count > 0 && info is not null && info.Has(CommandTraits.ChangesConnection))
+            if (_queue.Count > 0 && info is not null && info.Has(CommandTraits.ChangesConnection))
             {
                 break;
             }
 
             // A known reply can be hundreds of times as long as its request, as for COMMAND. Building many known
-            // replies ahead would waste memory. So if the pipeline begins with a known reply, that reply is written
+            // replies ahead would waste memory. So if the queue begins with a known reply, that reply is written
             // first. Adding requests is useful only if the first command needs the cluster, because they can then join
-            // its run.
-            if (_pipeline.IsFirstReplyKnown)
+            // its pipeline.
+            if (_queue.IsFirstReplyKnown)
             {
                 break;
             }
 
-            if (_pipeline.Count > 0 && !Connection.TryHoldCommands(HeldBytes))
+            if (_queue.Count > 0 && !Connection.TryHoldCommands(HeldBytes))
             {
                 break;
             }
 
             _requests.Dequeue();
             _requestBytes -= request.SizeBytes + RequestOverheadBytes;
-            AddToPipeline(request, info);
+            AddToQueue(request, info);
         }
     }
 
-    private void AddToPipeline(in RespRequest request, CommandInfo? info)
+    private void AddToQueue(in RespRequest request, CommandInfo? info)
     {
         _isSilent = _replyMode != ReplyMode.On;
         if (_replyMode == ReplyMode.SkipNext)
@@ -475,8 +475,7 @@ internal sealed class Session
         int database = _multi?.Database ?? Server.Database;
         if (info.FindKeys(arguments, database, Connection.AllowedKeyPrefix, out string[] keys) is { } error)
         {
-            bool isKeyDenied = keys.Length > 0;
-            Refuse(request, info, keys, new Failure(isKeyDenied ? FailureKind.Denied : FailureKind.Invalid, error));
+            Refuse(request, info, keys, Failure.OfCheck(error));
             return;
         }
 
@@ -521,10 +520,10 @@ internal sealed class Session
 
         if (
             info.Kind == CommandKind.Publish
-            && PushCommands.CheckMessage(Connection.AllowedKeyPrefix, request.Arguments) is { } failure
+            && Channels.CheckMessage(Connection.AllowedKeyPrefix, request.Arguments) is { } error
         )
         {
-            return failure;
+            return Failure.OfCheck(error);
         }
 
         // A transaction counts the keys of all its commands, and the watched keys.
@@ -564,9 +563,6 @@ internal sealed class Session
         return hasMemory ? null : Failure.NoMemory;
     }
 
-    // The approximate memory of a key. A character of a string takes two bytes.
-    private static int SizeOfKey(string key) => Entry.OverheadBytes + (2 * key.Length);
-
     private void Refuse(in RespRequest request, CommandInfo? info, string[] keys, Failure failure)
     {
         if (_multi is not null && ReferenceEquals(info, SessionCommands.Exec))
@@ -592,28 +588,28 @@ internal sealed class Session
     private static bool LooksLikeHttp(in RespRequest request) =>
         request.Arguments.Length > 0 && Call.Option(request.Arguments[0]) is "POST" or "HOST:";
 
-    // Adds a command that is not part of a run. No later command is checked before it has ended, so the state of the
-    // session stands still until then.
+    // Adds a command that is not part of a pipeline. No later command is checked before it has ended, so the state of
+    // the session stands still until then.
     private void AddWork(CommandInfo info, in RespRequest request, bool isSetup)
     {
         int database = Server.Database;
         bool flushesPrefix = info.Has(CommandTraits.Flushes) && !info.Has(CommandTraits.AllDatabases) && database > 0;
         string[] auditedKeys = flushesPrefix ? [Databases.PrefixOf(database)] : [];
-        Command command = ToCommand(info, request.Arguments, auditedKeys, database);
+        ClientCommand command = ToCommand(info, request.Arguments, auditedKeys, database);
 
         // The confirmations of subscriptions are pushes, which CLIENT REPLY does not suppress.
         bool isSilent = _isSilent && !info.Has(CommandTraits.WhileSubscribed);
-        _pipeline.Add(new Step(new WorkRoute(WorkAsync, isSetup), info, command, request.SizeBytes, isSilent));
-        _waitsForPipeline = true;
+        _queue.Add(new Step(new WorkRoute(WorkAsync, isSetup), info, command, request.SizeBytes, isSilent));
+        _waitsForQueue = true;
 
-        // Without ExecuteAsync, it is a setup command that the primary evaluates, such as SCRIPT LOAD.
+        // A row of the engine is a setup command that the primary evaluates, such as SCRIPT LOAD.
         Task<Failure?> WorkAsync() =>
-            info.ExecuteAsync?.Invoke(this, command.Arguments)
-            ?? _runs.SendAloneAsync(command, onReply: reply => Replies.Raw(reply));
+            (info as SessionCommand)?.ExecuteAsync!.Invoke(this, command.Arguments)
+            ?? _pipelines.SendAloneAsync(command, onReply: reply => Replies.Raw(reply));
     }
 
     // Closes the connection after a temporary failure, because a client library repeats its setup commands only when it
-    // reconnects. The pipeline has no later command, because _waitsForPipeline is set for each setup command.
+    // reconnects. The queue has no later command, because _waitsForQueue is set for each setup command.
     private void OnSetupFailed(Failure failure)
     {
         if (failure.IsTemporary)
@@ -628,7 +624,7 @@ internal sealed class Session
     }
 
     // With CLIENT TRACKING, registers the keys that a command or a transaction reads.
-    private void TrackReadKeys(Command command)
+    private void TrackReadKeys(ClientCommand command)
     {
         if (_pushCommands?.Tracking is not { } tracking)
         {
@@ -636,27 +632,26 @@ internal sealed class Session
         }
 
         Command[] parts = command.Parts ?? [command];
-        IEnumerable<string> readKeys = parts.Where(MayRead).SelectMany(static part => part.Keys);
+        IEnumerable<string> readKeys = parts.Where(MayRead).SelectMany(static part => part.AllKeys);
         Backend.Tracker.Track(tracking, readKeys);
     }
 
-    private static bool MayRead(Command command) =>
-        CommandTable.Find(command.Arguments[0]) is { Kind: not CommandKind.Write };
+    private static bool MayRead(Command command) => command is ClientCommand { Kind: not CommandKind.Write };
 
-    private Command ToCommand(CommandInfo info, byte[][] arguments, string[] keys, int database)
+    private ClientCommand ToCommand(CommandInfo info, byte[][] arguments, string[] keys, int database)
     {
-        ScriptScope? scope = info.Kind == CommandKind.Script ? new(database, Connection.AllowedKeyPrefix) : null;
+        KeyScope? scope = info.NeedsScope ? new(database, Connection.AllowedKeyPrefix) : null;
         return info.ToCommand(arguments, keys, _knownReply.Protocol, scope);
     }
 
-    // Adds a command that reads, writes or publishes: to the open transaction if there is one, or else to the pipeline.
+    // Adds a command that reads, writes or publishes: to the open transaction if there is one, or else to the queue.
     private void AddDataCommand(CommandInfo info, in RespRequest request, string[] keys, int database)
     {
-        Command command = ToCommand(info, request.Arguments, keys, database);
+        ClientCommand command = ToCommand(info, request.Arguments, keys, database);
         int bytes = request.SizeBytes;
         foreach (string key in keys)
         {
-            bytes += SizeOfKey(key);
+            bytes += Entry.SizeOfKey(key);
         }
 
         if (_multi is null && info.BlocksWith?.Invoke(request.Arguments) is { } spec)
@@ -667,7 +662,7 @@ internal sealed class Session
         {
             TrackReadKeys(command);
             Route route = info.Has(CommandTraits.Watches) ? BeginWatch(keys.Length) : RouteOf(info, keys.Length);
-            _pipeline.Add(new Step(route, info, command, bytes, _isSilent));
+            _queue.Add(new Step(route, info, command, bytes, _isSilent));
         }
         else if (info.Has(CommandTraits.Watches))
         {
@@ -680,7 +675,7 @@ internal sealed class Session
         }
     }
 
-    private void AddBlocking(CommandInfo info, Command command, BlockSpec spec, int bytes)
+    private void AddBlocking(CommandInfo info, ClientCommand command, BlockSpec spec, int bytes)
     {
         // Unlike other commands, this one can keep its memory for any time.
         if (!Connection.TryHoldCommands(HeldBytes + bytes))
@@ -690,10 +685,10 @@ internal sealed class Session
             return;
         }
 
-        _pipeline.Add(
-            new Step(new BlockingRoute(Backend, Connection, _runs, spec, Server), info, command, bytes, _isSilent)
+        _queue.Add(
+            new Step(new BlockingRoute(Backend, Connection, _pipelines, spec, Server), info, command, bytes, _isSilent)
         );
-        _waitsForPipeline = true;
+        _waitsForQueue = true;
     }
 
     private Route RouteOf(CommandInfo info, int keyCount)
@@ -706,39 +701,45 @@ internal sealed class Session
         // A read has no keys if their number is invalid. The primary reports that error.
         if (info.Kind != CommandKind.Read || keyCount is 0 or > MultiGetRequest.MaxKeys)
         {
-            return RunRoute.Plain;
+            return PrimaryRoute.Plain;
         }
 
         // A client that watches or tracks keys gets strong reads, even on the port for copies. WATCH and CLIENT
         // TRACKING report only later changes, so the client would not notice a copy that is already stale.
         bool isWatching = _watchedVersions.Count > 0;
-        return !_readsCopies || isWatching || IsTracking ? ReadRoute.Strong : ReadRoute.Copies;
+        if (_readsCopies && !isWatching && !IsTracking)
+        {
+            return ReadRoute.Copies;
+        }
+
+        // If the headers answer, no value must travel.
+        return info.Has(CommandTraits.ReadsValues) ? ReadRoute.Strong : PrimaryRoute.Plain;
     }
 
     // Returns the route of a WATCH. The watch counts as failed until the primary has sent the versions.
-    private RunRoute BeginWatch(int keyCount)
+    private PrimaryRoute BeginWatch(int keyCount)
     {
         bool hasEarlierFailed = _hasWatchFailed;
         _hasWatchFailed = true;
-        _waitsForPipeline = true;
-        return new RunRoute { OnEvaluated = OnWatched };
+        _waitsForQueue = true;
+        return new PrimaryRoute { OnEvaluated = OnWatched };
 
-        void OnWatched(RunResult result, byte[]? reply)
+        void OnWatched(PipelineResult result, byte[]? reply)
         {
             _hasWatchFailed = hasEarlierFailed || reply is not [(byte)'+', ..];
 
-            // No command follows WATCH in the pipeline, so its keys are the last ones of the run.
+            // No command follows WATCH in the queue, so its keys are the last ones of the pipeline.
             foreach ((string key, LogPosition version) in result.Versions.TakeLast(keyCount))
             {
                 if (_watchedVersions.TryAdd(key, version))
                 {
-                    _watchedBytes += SizeOfKey(key);
+                    _watchedBytes += Entry.SizeOfKey(key);
                 }
             }
         }
     }
 
-    // Executes a command of the kind Session. The reply waits in the pipeline behind the earlier commands.
+    // Executes a command of the kind Session. The reply waits in the queue behind the earlier commands.
     private void ExecuteSessionCommand(CommandInfo info, byte[][] arguments)
     {
         if (_multi is not null && !info.Has(CommandTraits.ControlsTransaction))
@@ -750,7 +751,7 @@ internal sealed class Session
         Failure? failure = Execute(info, arguments);
         Replies.Protocol = _knownReply.Protocol; // HELLO or RESET may have changed it
 
-        // An EXEC that has added its transaction to the pipeline has no reply yet.
+        // An EXEC that has added its transaction to the queue has no reply yet.
         if (_knownReply.Length > 0)
         {
             Connection.OnCommand(info, keys: [], failure);
@@ -760,7 +761,7 @@ internal sealed class Session
 
     private Failure? Execute(CommandInfo info, byte[][] arguments)
     {
-        Failure? failure = info.Execute!(this, arguments);
+        Failure? failure = ((SessionCommand)info).Execute!(this, arguments);
         if (failure is not null)
         {
             _knownReply.Error(failure.Text);
@@ -780,7 +781,7 @@ internal sealed class Session
         Server.Database = sessionDatabase;
 
         int bytes = _knownReply.Length + Entry.OverheadBytes;
-        multi.Add(info, InternalCommands.Literal(_knownReply.Take()), bytes);
+        multi.Add(info, new ImmediateReply(_knownReply.Take()), bytes);
         Connection.OnCommand(info, keys: [], failure);
         AddReply(QueuedReply);
     }
@@ -789,25 +790,29 @@ internal sealed class Session
     {
         // The row of this EXEC has the kind and the traits of its parts.
         CommandInfo exec = SessionCommands.Exec with { Kind = multi.Kind, Traits = multi.Traits };
-        Command command = exec.ToCommand(["EXEC"u8.ToArray()], [.. _watchedVersions.Keys], _knownReply.Protocol) with
+        ClientCommand command = exec.ToCommand(
+            ["EXEC"u8.ToArray()],
+            [.. _watchedVersions.Keys],
+            _knownReply.Protocol
+        ) with
         {
             Parts = [.. multi.Parts],
             Versions = [.. _watchedVersions.Values],
         };
-        RunRoute route = RunRoute.Plain;
+        PrimaryRoute route = PrimaryRoute.Plain;
         if (multi.Database != Server.Database)
         {
-            route = new RunRoute { OnEvaluated = SelectIfDone };
-            _waitsForPipeline = true;
+            route = new PrimaryRoute { OnEvaluated = SelectIfDone };
+            _waitsForQueue = true;
         }
 
         TrackReadKeys(command);
         int bytes = multi.SizeBytes + _watchedBytes + Entry.OverheadBytes;
-        _pipeline.Add(new Step(route, exec, command, bytes, _isSilent));
+        _queue.Add(new Step(route, exec, command, bytes, _isSilent));
 
         // EXEC replies with an array if the transaction has run, and with a null array ("*-1") if a watched key has
         // changed. A lost reply also means that the transaction has run.
-        void SelectIfDone(RunResult result, byte[]? reply)
+        void SelectIfDone(PipelineResult result, byte[]? reply)
         {
             if (reply is null or [(byte)'*', not (byte)'-', ..])
             {
@@ -816,7 +821,7 @@ internal sealed class Session
         }
     }
 
-    private void AddReply(byte[] reply) => _pipeline.Add(Step.Known(reply, _isSilent));
+    private void AddReply(byte[] reply) => _queue.Add(Step.Known(reply, _isSilent));
 
     private void EndTransactionAndWatch()
     {
@@ -847,7 +852,7 @@ internal sealed class Session
 
         public required int Database { get; set; }
 
-        // Decides where the transaction runs. Even a transaction that only reads runs at the primary.
+        // Decides where the transaction runs. A transaction that only reads is a query.
         public CommandKind Kind { get; private set; } = CommandKind.ReadAtPrimary;
 
         // Each transaction is slow, because it can have thousands of parts.
@@ -864,7 +869,7 @@ internal sealed class Session
 
             Parts.Add(part);
             SizeBytes += bytes;
-            KeyCount += part.Keys.Length;
+            KeyCount += part.AllKeys.Length;
             Traits |= info.Traits & CommandTraits.Removes;
 
             // A transaction with a script runs like a script. A transaction with a write and without a script runs like

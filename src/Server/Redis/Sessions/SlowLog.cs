@@ -1,11 +1,11 @@
-using Diststore.Core.Model.Entries;
-using Diststore.Server.Redis.Commands;
-using Diststore.Server.Redis.Protocol;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+using Diststore.Server.Redis.Cluster;
 
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// Keeps the latest commands of this process that were slow at the primary, and so delayed all writes. AUTH and HELLO
+/// Keeps the latest commands of this process that were slow at the primary. AUTH and HELLO
 /// never go there, so no entry has an access token. Thread-safe.
 /// </summary>
 internal sealed class SlowLog
@@ -22,10 +22,10 @@ internal sealed class SlowLog
     private readonly List<(Owner Owner, byte[] Reply)> _entries = [];
     private long _nextId;
 
-    /// <summary>Adds a command if it was slow, unless it is an internal one.</summary>
-    public void OnEvaluated(Session session, Command command, TimeSpan time)
+    /// <summary>Adds a command if it was slow.</summary>
+    public void OnEvaluated(Session session, ClientCommand command, TimeSpan time)
     {
-        if (time < MinTime || CommandTable.Find(command.Arguments[0]) is null)
+        if (time < MinTime)
         {
             return;
         }

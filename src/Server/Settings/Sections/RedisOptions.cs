@@ -35,7 +35,7 @@ public sealed record RedisOptions
     public bool AllowFlush { get; set; }
 
     /// <summary>
-    /// From 85 % of Data:MaxBytes on, the primary deletes the keys of these databases that were written longest ago.
+    /// From 90 % of Data:MaxBytes on, the primary deletes the keys of these databases that were written longest ago.
     /// Gateways ignore it.
     /// </summary>
     /// <value>numbers from 1 to 15, with commas between them</value>

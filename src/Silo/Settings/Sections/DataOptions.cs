@@ -12,8 +12,7 @@ internal sealed record DataOptions
     public string? Path { get; set; }
 
     /// <summary>
-    /// Quota for replicated keys and values. Above it, writes get 507 and deletes still work. Redis commands get OOM
-    /// from 90 % on.
+    /// Quota for replicated keys and values. Above it, writes that store more get 507 or OOM. Deletes still work.
     /// </summary>
     /// <value>a size, or 0 for no limit</value>
     public ByteSize MaxBytes { get; set; }

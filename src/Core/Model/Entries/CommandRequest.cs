@@ -1,0 +1,61 @@
+namespace Diststore.Core.Model.Entries;
+
+/// <summary>
+/// The pipelines of one or more clients. The primary evaluates the commands of a pipeline in order, and each fails
+/// alone.
+/// </summary>
+/// <param name="Pipelines">The commands of each client. Only a fence may have no pipeline.</param>
+/// <param name="IdempotencyToken">A short-lived token; null for a query.</param>
+/// <param name="MaxBytes">The maximum length of each value.</param>
+/// <param name="ExpectedCost">
+/// If the client's previous request was slow, the time that it took at the primary; otherwise zero. Such clients wait
+/// apart from the others.
+/// </param>
+[GenerateSerializer, Immutable, Alias("diststore.commandrequest")]
+public sealed record CommandRequest(
+    [property: Id(0)] Command[][] Pipelines,
+    [property: Id(1)] IdempotencyToken? IdempotencyToken = null,
+    [property: Id(2)] long MaxBytes = Command.MaxBytes,
+    [property: Id(3)] TimeSpan ExpectedCost = default
+) : PrimaryRequest
+{
+    /// <summary>The commands of all pipelines.</summary>
+    public IEnumerable<Command> Commands => Pipelines.SelectMany(static pipeline => pipeline);
+
+    /// <inheritdoc/>
+    public override int SizeBytes => Pipelines.Sum(Command.SizeOf);
+
+    /// <inheritdoc/>
+    public override bool HasScript => Commands.Any(static command => command.Work == CommandWork.Script);
+
+    /// <inheritdoc/>
+    public override List<string> ListKeys() => Commands.SelectMany(static command => command.AllKeys).ToList();
+}
+
+/// <summary>The result of a pipeline. A request has results only for the pipelines that fit into its batch.</summary>
+/// <param name="Results">
+/// The results of the first commands. The sender sends the others again: the batch was full, or the next command is a
+/// costly query.
+/// </param>
+/// <param name="Versions">
+/// The newest version of each key of these commands. A deleted key has the version of its tombstone, and a key without
+/// one has zero.
+/// </param>
+/// <param name="OtherChanges">
+/// The keys that scripts have changed although no command of the pipeline names them.
+/// </param>
+[GenerateSerializer, Immutable, Alias("diststore.pipelineresult")]
+public sealed record PipelineResult(
+    [property: Id(0)] CommandResult[] Results,
+    [property: Id(1)] KeyVersion[] Versions,
+    [property: Id(2)] KeyVersion[]? OtherChanges = null
+);
+
+/// <summary>The result of a request whose commands are all queries.</summary>
+/// <param name="Pipelines">The results of the first pipelines; null if the request has failed.</param>
+/// <param name="Detail">The reason for a failure, for the client.</param>
+[GenerateSerializer, Immutable, Alias("diststore.queryresult")]
+public sealed record QueryResult(
+    [property: Id(0)] PipelineResult[]? Pipelines,
+    [property: Id(1)] string? Detail = null
+);

@@ -1,0 +1,19 @@
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Core.Model.Stores;
+
+/// <summary>
+/// Reads one applied state of a store on the caller's thread, and may wait for the disk. Throws
+/// <see cref="StoreFailedException"/> if the disk fails. The store cannot close before the reader is disposed.
+/// </summary>
+public interface IKeyReader : IDisposable
+{
+    /// <summary>The numbers of keys in the databases.</summary>
+    KeyCounts KeyCounts { get; }
+
+    /// <summary>Reads a key, which may have a tombstone. The state may lack a value that is not needed.</summary>
+    KeyState Read(string key, bool needsValue);
+
+    /// <summary>Scans like <see cref="IStore.ScanHeadsAsync"/>.</summary>
+    HeadPage ScanHeads(HeadScan scan);
+}

@@ -1,0 +1,159 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Core.Replication.Primary;
+
+/// <summary>
+/// Passes the commands of one batch or one query to the engine, until their time or their bytes are used up. One thread
+/// at a time.
+/// </summary>
+/// <param name="keys">The entries.</param>
+/// <param name="context">The node's services. Only the thread-safe ones are used.</param>
+/// <param name="isTimed">False if all commands are known to be quick.</param>
+internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool isTimed)
+{
+    // No command begins later, because other requests wait for it.
+    private static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan FailedTaskDelay = TimeSpan.FromMinutes(1);
+
+    private readonly long _beganAt = context.Timestamp;
+    private long _replyBytes;
+
+    /// <summary>True if no further command may begin.</summary>
+    public bool IsFull =>
+        keys.UsedBytes + _replyBytes >= Command.MaxBytes || (isTimed && context.TimeSince(_beganAt) >= MaxTime);
+
+    private ICommandEngine Engine => context.Settings.Commands!;
+
+    /// <summary>Runs an evaluation on a snapshot of the store. Without a thread, the caller runs it.</summary>
+    public static async Task RunOnAsync(
+        ICommandThread? thread,
+        NodeContext context,
+        KeySpace keys,
+        Action<PipelineEvaluator> evaluate
+    )
+    {
+        using IKeyReader snapshot = context.Store.OpenSnapshot();
+        keys.Store = snapshot;
+        if (thread is null)
+        {
+            Run();
+        }
+        else
+        {
+            await thread.RunAsync(Run, keys.Clock);
+        }
+
+        void Run() => evaluate(new PipelineEvaluator(keys, context, isTimed: true));
+    }
+
+    /// <summary>
+    /// Evaluates the first command, and further ones until <see cref="IsFull"/>. The results have no versions yet.
+    /// </summary>
+    public PipelineResult[] Evaluate(CommandRequest request)
+    {
+        var results = new List<PipelineResult>(request.Pipelines.Length);
+        foreach (Command[] pipeline in request.Pipelines)
+        {
+            results.Add(Evaluate(pipeline, request.MaxBytes));
+            if (IsFull)
+            {
+                break;
+            }
+        }
+
+        return [.. results];
+    }
+
+    /// <summary>
+    /// Returns the results with the present versions of their keys. A fence can have fewer pipelines than results.
+    /// </summary>
+    public PipelineResult[] WithVersions(CommandRequest request, PipelineResult[] results) =>
+        [.. request.Pipelines.Zip(results, WithVersions)];
+
+    private PipelineResult WithVersions(Command[] pipeline, PipelineResult result)
+    {
+        var versions = new List<KeyVersion>(pipeline.Length);
+        foreach (Command command in pipeline.Take(result.Results.Length))
+        {
+            foreach (string key in command.AllKeys)
+            {
+                versions.Add(VersionOf(key));
+            }
+        }
+
+        return new PipelineResult(
+            result.Results,
+            [.. versions],
+            result.OtherChanges?.Select(change => VersionOf(change.Key)).ToArray()
+        );
+    }
+
+    private KeyVersion VersionOf(string key) =>
+        new(key, keys.Stored.GetValueOrDefault(key).Head?.Version ?? LogPosition.Zero);
+
+    private PipelineResult Evaluate(Command[] pipeline, long maxValueBytes)
+    {
+        bool hasScript = Array.Exists(pipeline, static command => command.Work == CommandWork.Script);
+        keys.ChangedKeys = hasScript ? [] : null;
+        var results = new List<CommandResult>(pipeline.Length);
+        foreach (Command command in pipeline)
+        {
+            // A costly read must not hold up a batch. It ends its pipeline, so that no later write overtakes it.
+            if (keys.QueryTime is null)
+            {
+                keys.MaxWork = command.IsQuery ? keys.Work + KeySpace.CheapWork : long.MaxValue;
+            }
+
+            keys.BeginCommand(maxValueBytes);
+            CommandResult result = command is ResumeTask resume ? Resume(resume) : Engine.Execute(command, keys);
+            if (result.Status == CommandStatus.TooCostly)
+            {
+                break;
+            }
+
+            results.Add(isTimed ? result with { Time = keys.Clock.Read() } : result);
+            _replyBytes += result.Reply!.Length;
+            if (IsFull)
+            {
+                break;
+            }
+        }
+
+        keys.ChangedKeys?.ExceptWith(pipeline.Take(results.Count).SelectMany(static command => command.AllKeys));
+        return new PipelineResult([.. results], Versions: [], keys.ChangedKeys?.Select(VersionOf).ToArray());
+    }
+
+    private CommandResult Resume(ResumeTask command)
+    {
+        // A task bounds its own steps. A limit could stop it for good, because an operator can lower the limit for
+        // values.
+        keys.MaxValueBytes = int.MaxValue;
+        string key = InternalKeys.OfTask(command.Kind, command.Id);
+        if (keys.StateOf(key, needsValue: true).Value is not { } state)
+        {
+            return new CommandResult(CommandStatus.Ok, Reply: []);
+        }
+
+        var task = new DeferredTask(command.Kind, command.Id, state);
+        keys.SetSavepoint();
+        try
+        {
+            keys.DeleteExisting(key);
+            if (Engine.Resume(task, keys, context.Log) is { } next)
+            {
+                keys.Defer(task with { State = next });
+            }
+
+            keys.ReleaseSavepoint();
+            return new CommandResult(CommandStatus.Ok, Reply: []);
+        }
+        catch (Exception exception) when (exception is not (StoreFailedException or ObjectDisposedException))
+        {
+            keys.RollBack();
+            keys.Defer(task, FailedTaskDelay);
+            context.Log.TaskFailed(exception.Message);
+            return new CommandResult(CommandStatus.Error, Reply: []);
+        }
+    }
+}

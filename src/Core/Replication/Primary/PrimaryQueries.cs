@@ -1,0 +1,150 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Storage;
+
+namespace Diststore.Core.Replication.Primary;
+
+/// <summary>
+/// Evaluates the commands that cannot write: outside the write queue, under the read lease, on one state of the store.
+/// Node scheduler only.
+/// </summary>
+/// <remarks>
+/// A cheap query whose entries are in memory is answered at once. The others pass a multilevel feedback queue. Each
+/// level has a thread and a time limit, and a query that exceeds the limit begins again at the next level. So a query
+/// waits only for queries of a similar cost. A client has one query under way, so the clients of a level take turns.
+/// </remarks>
+internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
+{
+    // The limits for the queries that wait at one level, and for the size of all long ones. Further queries are
+    // refused.
+    private const int MaxWaiting = 2048;
+    private const int MaxLongBytes = 64 << 20;
+
+    private static readonly QueryResult Busy = new(Pipelines: null, "too many slow reads are waiting; try again");
+
+    // The first thread gets several queries at once, so that it need not wait for the node's scheduler between them.
+    private readonly Level[] _levels =
+    [
+        new(context, milliseconds: 5, atOnce: 16),
+        new(context, milliseconds: 250, atOnce: 1),
+        new(context, milliseconds: 2000, atOnce: 1),
+    ];
+
+    private long _longBytes;
+
+    /// <summary>Returns null if this node cannot verify that it is the primary.</summary>
+    public async Task<QueryResult?> RunAsync(CommandRequest request)
+    {
+        // Later rounds keep the time of the first one. Otherwise they could meet newly expired keys again and again.
+        DateTimeOffset? now = null;
+        for (int round = 0; round < PrimaryReads.MaxFetchRounds; round++)
+        {
+            if (!await primary.Verifier.VerifyForReadAsync())
+            {
+                return null;
+            }
+
+            Evaluation? evaluation = EvaluateInMemory(request, now) ?? await EvaluateOnThreadsAsync(request, now);
+
+            // After the end of the role, the store may have been in a sync.
+            if (primary.HasEnded)
+            {
+                return null;
+            }
+
+            if (evaluation is null)
+            {
+                return Busy;
+            }
+
+            if (evaluation.Keys.ExpiredKeys is [])
+            {
+                return new QueryResult(evaluation.Results);
+            }
+
+            now = evaluation.Keys.Now;
+            await primary.Expiry.ExpireAsync(evaluation.Keys.ExpiredKeys);
+        }
+
+        return new QueryResult(Pipelines: null, RefusalText.ExpiryPending);
+    }
+
+    private Evaluation? EvaluateInMemory(CommandRequest request, DateTimeOffset? now)
+    {
+        var keys = new KeySpace([], now ?? context.UtcNow, context.Time, context.Random)
+        {
+            Store = new MemoryReader(context.Store),
+            QueryTime = _levels[0].Time,
+            MaxWork = KeySpace.CheapWork,
+        };
+        var evaluator = new PipelineEvaluator(keys, context, isTimed: false);
+        PipelineResult[] results = evaluator.Evaluate(request);
+        bool isComplete = results.Sum(static pipeline => pipeline.Results.Length) == request.Commands.Count();
+        return isComplete ? new Evaluation(keys, evaluator.WithVersions(request, results)) : null;
+    }
+
+    // Returns null if the query is refused.
+    private async Task<Evaluation?> EvaluateOnThreadsAsync(CommandRequest request, DateTimeOffset? now)
+    {
+        int longBytes = request.SizeBytes > Write.LongWriteBytes ? request.SizeBytes : 0;
+        if (longBytes > 0 && _longBytes >= MaxLongBytes)
+        {
+            return null;
+        }
+
+        _longBytes += longBytes;
+        try
+        {
+            foreach (Level level in _levels)
+            {
+                // A client that repeats a slow query would otherwise keep two threads busy.
+                if (level == _levels[1] && request.ExpectedCost > level.Time)
+                {
+                    continue;
+                }
+
+                Evaluation? evaluation = await level.Queue.RunAsync(
+                    () => EvaluateAsync(level, request, now),
+                    static () => null
+                );
+                if (evaluation is null || evaluation.Results[0].Results.Length > 0)
+                {
+                    return evaluation;
+                }
+            }
+
+            return null;
+        }
+        finally
+        {
+            _longBytes -= longBytes;
+        }
+    }
+
+    private async Task<Evaluation?> EvaluateAsync(Level level, CommandRequest request, DateTimeOffset? now)
+    {
+        // Another thread must not use the node's random number generator.
+        var keys = new KeySpace([], now ?? context.UtcNow, context.Time, new Random(context.Random.Next()))
+        {
+            QueryTime = level.Time,
+        };
+        PipelineResult[] results = [];
+        await PipelineEvaluator.RunOnAsync(level.Thread, context, keys, evaluator =>
+            results = evaluator.WithVersions(request, evaluator.Evaluate(request))
+        );
+        return new Evaluation(keys, results);
+    }
+
+    private sealed record Evaluation(KeySpace Keys, PipelineResult[] Results);
+
+    private sealed class Level(NodeContext context, int milliseconds, int atOnce)
+    {
+        public TimeSpan Time => TimeSpan.FromMilliseconds(milliseconds);
+
+        public ICommandThread? Thread { get; } = context.Settings.NewQueryThread?.Invoke();
+
+        public ConcurrencyLimiter Queue { get; } =
+            new(atOnce, MaxWaiting, 2 * context.Settings.ReplyTimeout, context.Time);
+    }
+}

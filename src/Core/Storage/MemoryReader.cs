@@ -1,0 +1,26 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Core.Storage;
+
+/// <summary>
+/// Reads the present state of a store without waiting. Throws <see cref="TooCostlyException"/> if a key needs the disk,
+/// or has changed since.
+/// </summary>
+internal sealed class MemoryReader(IStore store) : IKeyReader
+{
+    private readonly long _applied = store.State.Applied.Sequence;
+
+    // The counts follow a moment after the entries, so they could contradict an earlier read.
+    public KeyCounts KeyCounts => throw new TooCostlyException();
+
+    public KeyState Read(string key, bool needsValue)
+    {
+        bool isRead = store.TryRead(key, out Entry? entry) && store.IsUnchanged(entry?.Version, _applied);
+        return isRead ? KeyState.Of(entry) : throw new TooCostlyException();
+    }
+
+    public HeadPage ScanHeads(HeadScan scan) => throw new TooCostlyException();
+
+    public void Dispose() { }
+}

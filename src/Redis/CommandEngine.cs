@@ -1,0 +1,236 @@
+using System.Text;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+using Diststore.Redis.Scripts;
+using Diststore.Redis.Types;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Redis;
+
+/// <summary>
+/// Evaluates Redis commands: entries in, entries and a reply out. Thread-safe, but only one thread at a time may
+/// evaluate scripts.
+/// </summary>
+/// <param name="pageBytes">The size at which a page of a collection is split.</param>
+public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
+{
+    [ThreadStatic]
+    private static RespWriter? _threadReply; // reused, so that a command allocates only its reply
+
+    private readonly ScanCursors _cursors = new();
+
+    // The first script creates the interpreter.
+    private ScriptCommands Scripts =>
+        field ??= new ScriptCommands((script, flags) => new ScriptCalls(this, script, flags).Execute);
+
+    /// <inheritdoc/>
+    public bool IsValid(Command command) =>
+        command switch
+        {
+            ClientCommand client => IsValid(client),
+            AckPop ack => IsValidId(ack.Id),
+            ResumeTask resume => resume.Kind == TaskKind.RequeuePop && IsValidId(resume.Id),
+            _ => command is ImmediateReply { Reply: not null } or DeleteKeys { Keys: not null } or FlushPops,
+        };
+
+    /// <inheritdoc/>
+    public CommandResult Execute(Command command, KeySpace keys)
+    {
+        var client = command as ClientCommand;
+        _threadReply ??= new RespWriter();
+        RespWriter reply = _threadReply;
+        reply.Protocol = client?.Protocol ?? 2;
+        reply.MaxBytes = Math.Max(RespWriter.MaxReplyBytes, 2 * keys.MaxValueBytes);
+        try
+        {
+            ExecuteOrRollBack(command, keys, reply, isQuotaEnforced: true);
+            CommandStatus status = reply.Written.Span switch
+            {
+                [(byte)'-', ..] => CommandStatus.Error,
+                [NothingFound.Marker, ..] when client is not null => CommandStatus.WouldBlock,
+                _ => CommandStatus.Ok,
+            };
+            return new CommandResult(status, reply.Written.ToArray(), keys.HasRemovedElements);
+        }
+        catch (TooCostlyException)
+        {
+            return new CommandResult(CommandStatus.TooCostly, Reply: null);
+        }
+        catch (WorkLimitException limit)
+        {
+            string subject = client?.Parts is null ? "ERR the command" : "EXECABORT the transaction";
+            return ErrorOf($"{subject} was stopped and has changed nothing: {limit.Message}");
+        }
+        catch (Exception exception) when (exception is not (StoreFailedException or ObjectDisposedException))
+        {
+            // Otherwise one command could stop the primary, and then the next one, to which it is repeated.
+            return ErrorOf(Errors.Internal(exception));
+        }
+        finally
+        {
+            reply.Clear();
+        }
+    }
+
+    /// <inheritdoc/>
+    public byte[]? Resume(DeferredTask task, KeySpace keys, ILogger logger) =>
+        task.Kind switch
+        {
+            TaskKind.DropTree => TreeTasks.DropTree(task, keys),
+            TaskKind.CutSubtrees => TreeTasks.CutSubtrees(task, keys),
+            TaskKind.CleanIndex => TreeTasks.CleanIndex(task, keys, pageBytes),
+            _ => Requeue(task, keys, logger),
+        };
+
+    /// <summary>
+    /// Evaluates a command, a part of a transaction or a call of a script, and appends its reply. If it fails, it is
+    /// undone alone, and its reply is the error. Limits and failures of the store pass through as exceptions.
+    /// </summary>
+    /// <param name="command">The command.</param>
+    /// <param name="keys">The entries.</param>
+    /// <param name="reply">Receives the reply.</param>
+    /// <param name="isQuotaEnforced">False after a script's first write, because the script must then complete.</param>
+    internal void ExecuteOrRollBack(Command command, KeySpace keys, RespWriter reply, bool isQuotaEnforced)
+    {
+        keys.CountWork(KeySpace.LookupWork + command.SizeBytes);
+        int replyStart = reply.Length;
+        bool isDone = false;
+        keys.SetSavepoint();
+        try
+        {
+            Dispatch(command, keys, reply, isQuotaEnforced);
+            isDone = true;
+        }
+        catch (CommandException error)
+        {
+            reply.Truncate(replyStart);
+            reply.Error(error.Message);
+        }
+        finally
+        {
+            if (isDone)
+            {
+                keys.ReleaseSavepoint();
+            }
+            else
+            {
+                keys.RollBack();
+            }
+        }
+    }
+
+    private static CommandResult ErrorOf(string text) => new(CommandStatus.Error, RespWriter.ErrorOf(text));
+
+    private static bool IsValidId(string? id) => id is not null && KeyRules.FindError(id) is null;
+
+    private static bool Grows(Command command) =>
+        command is ClientCommand client && client.Traits.HasFlag(CommandTraits.Grows);
+
+    // The primary chooses a command's thread by its kind and its traits, so these must be those of its row.
+    private bool IsValid(ClientCommand command)
+    {
+        if (command is not { Arguments.Length: > 0, Keys: not null } || command.Arguments.Contains(null))
+        {
+            return false;
+        }
+
+        if (command.Scope is { Database: < 0 or >= Databases.Count } or { AllowedPrefix: null })
+        {
+            return false;
+        }
+
+        if (command.Parts is { } parts)
+        {
+            return command.Work != CommandWork.Light
+                && command.Versions?.Length == command.Keys.Length
+                && parts.All(IsValidPart);
+        }
+
+        return CommandTable.Data.Find(command.Arguments[0]) is { } row
+            && row.Kind == command.Kind
+            && command.Traits.HasFlag(row.Traits)
+            && row.Takes(command.Arguments.Length)
+            && row.Keys.CountIn(command.Arguments) == command.Keys.Length;
+
+        bool IsValidPart(Command part) =>
+            part is ImmediateReply or ClientCommand { Parts: null }
+            && IsValid(part)
+            && part.Work <= command.Work
+            && (part.IsQuery || !command.IsQuery);
+    }
+
+    private void Dispatch(Command command, KeySpace keys, RespWriter reply, bool isQuotaEnforced)
+    {
+        switch (command)
+        {
+            case ClientCommand { Parts: { } parts } exec:
+                ExecuteTransaction(exec, parts, keys, reply);
+                break;
+            case ClientCommand client:
+                bool isOverQuota = isQuotaEnforced && keys.IsQuotaReached && Grows(client);
+                Call.Require(!isOverQuota, Errors.DataLimitReached);
+                ExecuteRow(client, keys, reply);
+                break;
+            case ImmediateReply immediate:
+                reply.Raw(immediate.Reply);
+                break;
+            case DeleteKeys delete:
+                reply.Integer(delete.Keys.Count(keys.Delete));
+                break;
+            case AckPop ack:
+                keys.DeleteExisting(UnackedPops.KeyOf(ack.Id));
+                break;
+            default:
+                reply.Raw(Encoding.UTF8.GetBytes(UnackedPops.Flush(keys, (FlushPops)command)));
+                break;
+        }
+    }
+
+    private void ExecuteRow(ClientCommand command, KeySpace keys, RespWriter reply)
+    {
+        CommandInfo row = CommandTable.Data.Find(command.Arguments[0])!;
+        Action<Call> evaluate = row.Evaluate ?? Scripts.Execute;
+        int writesBefore = keys.WriteCount;
+        evaluate(new Call(row, command, keys, reply, pageBytes, _cursors));
+        if (row.Has(CommandTraits.Removes) && keys.WriteCount > writesBefore)
+        {
+            keys.HasRemovedElements = true;
+        }
+    }
+
+    // The keys of EXEC itself are the watched ones. As in Redis, a part that fails does not stop the others.
+    private void ExecuteTransaction(ClientCommand exec, Command[] parts, KeySpace keys, RespWriter reply)
+    {
+        if (keys.IsQuotaReached && parts.Any(Grows))
+        {
+            throw new CommandException($"EXECABORT Transaction discarded because of: {Errors.DataLimitReached}");
+        }
+
+        if (!exec.Keys.Select(keys.VersionOf).SequenceEqual(exec.Versions!))
+        {
+            reply.NullArray();
+            return;
+        }
+
+        reply.Array(parts.Length);
+        foreach (Command part in parts)
+        {
+            ExecuteOrRollBack(part, keys, reply, isQuotaEnforced: true);
+        }
+    }
+
+    private byte[]? Requeue(DeferredTask pop, KeySpace keys, ILogger logger)
+    {
+        if (UnackedPops.Requeue(keys, pop.State, pageBytes) is { } reason)
+        {
+            LogDropped(logger, reason);
+        }
+
+        return null;
+    }
+
+    [LoggerMessage(69, LogLevel.Warning, "Dropped an element whose blocking pop was not confirmed: {Reason}")]
+    private static partial void LogDropped(ILogger logger, string reason);
+}

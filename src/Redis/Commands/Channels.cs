@@ -1,0 +1,95 @@
+using System.Text;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+
+namespace Diststore.Redis.Commands;
+
+/// <summary>The rules for channels and messages, and the commands that publish.</summary>
+internal static class Channels
+{
+    /// <summary>The maximum length of a channel, in bytes.</summary>
+    public const int MaxChannelBytes = 1024;
+
+    public static readonly CommandInfo[] Rows =
+    [
+        new("publish", 3, CommandKind.Publish, Publish, CommandTraits.None, KeySpec.None),
+        new("spublish", 3, CommandKind.Publish, Publish, CommandTraits.Sharded, KeySpec.None),
+    ];
+
+    // The channels and patterns to which client libraries subscribe at a Sentinel.
+    private static readonly string[] Events =
+    [
+        "+switch-master",
+        "switch-master",
+        "+sentinel",
+        "+slave",
+        "+slave-reconf-done",
+        "+replica-reconf-done",
+        "+sdown",
+        "-sdown",
+        "+odown",
+        "-odown",
+        "[-+]sdown",
+        "[-+]odown",
+    ];
+
+    /// <summary>Returns whether a channel or a pattern is one of Sentinel's events, and so needs no primary.</summary>
+    public static bool IsEvent(string name) => Events.Contains(name, StringComparer.Ordinal);
+
+    public static bool IsEvent(byte[] name) => Array.Exists(Events, known => Ascii.Equals(name, known));
+
+    /// <summary>Returns the message of a PUBLISH or an SPUBLISH.</summary>
+    public static Message MessageOf(CommandInfo info, ClientCommand command) =>
+        new(Channel: command.Arguments[1], Payload: command.Arguments[2], info.Has(CommandTraits.Sharded));
+
+    /// <summary>Returns the error if the arguments of a PUBLISH or an SPUBLISH are not allowed, or null.</summary>
+    public static string? CheckMessage(string allowedPrefix, byte[][] arguments)
+    {
+        if (arguments[2].Length > Command.MaxBytes)
+        {
+            return "ERR a message may have at most 4 MiB";
+        }
+
+        // A forged event could send clients, with their access tokens, to any address.
+        if (IsEvent(arguments[1]))
+        {
+            return "ERR this channel is reserved for the events of Sentinel";
+        }
+
+        return CheckChannel(allowedPrefix, arguments[1], isPattern: false);
+    }
+
+    /// <summary>
+    /// Returns the error if a client may not use a channel or a pattern, or null. If the client's access token is
+    /// limited to a prefix of keys, the client's channels must begin with that prefix too.
+    /// </summary>
+    public static string? CheckChannel(string allowedPrefix, byte[] name, bool isPattern)
+    {
+        ReadOnlySpan<byte> literalStart = isPattern ? Glob.PrefixOf(name) : name;
+        if (!literalStart.StartsWith(Encoding.UTF8.GetBytes(allowedPrefix)) && !IsEvent(name))
+        {
+            return $"NOPERM this token is only for channels that begin with '{allowedPrefix}'";
+        }
+
+        if (isPattern)
+        {
+            return Glob.Check(name);
+        }
+
+        if (name.Length > MaxChannelBytes)
+        {
+            return $"ERR a channel may have at most {MaxChannelBytes} bytes";
+        }
+
+        return null;
+    }
+
+    // Runs inside a transaction or a script. The message leaves only after the commit, so the number of its receivers
+    // is not known.
+    private static void Publish(Call call)
+    {
+        Call.RequireNoError(CheckMessage(call.Command.Scope?.AllowedPrefix ?? "", call.Arguments));
+        call.Keys.Publish(MessageOf(call.Info, call.Command));
+        call.Reply.Integer(0);
+    }
+}

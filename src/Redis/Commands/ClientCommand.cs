@@ -1,0 +1,81 @@
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Redis.Commands;
+
+/// <summary>A command that a client has sent, or a script has called.</summary>
+/// <param name="Arguments">The name and the arguments.</param>
+/// <param name="Keys">The keys that the command names, as they are stored. Those of EXEC are the watched ones.</param>
+/// <param name="Kind">The kind in its row. EXEC has the kind that its parts need.</param>
+/// <param name="Traits">The traits in its row, and those that follow from its arguments.</param>
+/// <param name="Protocol">The version of RESP for the reply: 2 or 3.</param>
+/// <param name="Scope">The keys and channels that a script or a scan may use; null for other commands.</param>
+/// <param name="Parts">The commands between MULTI and this EXEC. A part has no parts of its own.</param>
+/// <param name="Versions">For EXEC, the version that each watched key must still have.</param>
+/// <param name="AttemptId">
+/// The unique id of an attempt of a blocking command; null if the command must not block.
+/// </param>
+/// <param name="HasWaited">True if an earlier attempt has found nothing.</param>
+[GenerateSerializer, Immutable, Alias("redis.command")]
+internal sealed record ClientCommand(
+    [property: Id(0)] byte[][] Arguments,
+    [property: Id(1)] string[] Keys,
+    [property: Id(2)] CommandKind Kind = CommandKind.Write,
+    [property: Id(3)] CommandTraits Traits = CommandTraits.None,
+    [property: Id(4)] int Protocol = 2,
+    [property: Id(5)] KeyScope? Scope = null,
+    [property: Id(6)] Command[]? Parts = null,
+    [property: Id(7)] LogPosition[]? Versions = null,
+    [property: Id(8)] string? AttemptId = null,
+    [property: Id(9)] bool HasWaited = false
+) : Command
+{
+    public override string[] AllKeys =>
+        Parts is null ? Keys : [.. Keys, .. Parts.SelectMany(static part => part.AllKeys)];
+
+    public override string[] ValueKeys
+    {
+        get
+        {
+            if (Parts is not null)
+            {
+                return [.. Parts.SelectMany(static part => part.ValueKeys)];
+            }
+
+            return Traits.HasFlag(CommandTraits.ReadsValues) ? Keys : [];
+        }
+    }
+
+    public override CommandWork Work
+    {
+        get
+        {
+            if (Kind == CommandKind.Script)
+            {
+                return CommandWork.Script;
+            }
+
+            return Traits.HasFlag(CommandTraits.Slow) ? CommandWork.Heavy : CommandWork.Light;
+        }
+    }
+
+    public override bool IsQuery => Kind is CommandKind.Read or CommandKind.ReadAtPrimary;
+
+    public override int SizeBytes
+    {
+        get
+        {
+            int bytes = Parts is null ? 0 : SizeOf(Parts);
+            foreach (byte[] argument in Arguments)
+            {
+                bytes += ArgumentOverheadBytes + argument.Length;
+            }
+
+            foreach (string key in Keys)
+            {
+                bytes += Entry.SizeOfKey(key);
+            }
+
+            return bytes;
+        }
+    }
+}

@@ -1,0 +1,139 @@
+using Diststore.Redis.Resp;
+using Diststore.Redis.Types;
+
+namespace Diststore.Redis.Commands;
+
+/// <summary>A way to combine sets.</summary>
+internal enum SetOperation
+{
+    Union,
+    Intersection,
+    Difference,
+}
+
+/// <summary>
+/// The inputs of SUNION, ZINTER and their relatives. A set counts as a sorted set in which each member has the score 1.
+/// </summary>
+internal sealed class SetAlgebra
+{
+    private readonly Call _call;
+    private readonly Input[] _inputs;
+
+    /// <summary>Opens the inputs, and so checks their types.</summary>
+    public SetAlgebra(Call call)
+    {
+        _call = call;
+        string[] keys = KeysOf(call);
+
+        // A key that is named many times is opened once. Otherwise its copies could fill the memory.
+        Dictionary<string, Input> opened = keys.Distinct().ToDictionary(key => key, Open);
+        _inputs = Array.ConvertAll(keys, key => opened[key]);
+    }
+
+    /// <summary>Combines two scores of one member.</summary>
+    public Func<double, double, double> Aggregate { get; private set; } = Sum;
+
+    /// <summary>Returns the keys of the inputs. A command with STORE has its target before them.</summary>
+    public static string[] KeysOf(Call call) => call.Info.MayWrite ? call.Command.Keys[1..] : call.Command.Keys;
+
+    /// <summary>Reads the option LIMIT of SINTERCARD and ZINTERCARD.</summary>
+    public static int ReadLimit(Call call)
+    {
+        long limit = 0;
+        for (int i = 2 + call.KeyCount; i < call.Count; i += 2)
+        {
+            Call.RequireSyntax(call.OptionAt(i) == "LIMIT");
+            limit = call.IntegerAt(i + 1, "ERR LIMIT can't be negative", min: 0);
+        }
+
+        return CollectionCommands.LimitOf(limit);
+    }
+
+    /// <summary>Reads a factor for the scores of each input. Returns the number of factors.</summary>
+    public int ReadWeights(int index)
+    {
+        Call.RequireSyntax(index + _inputs.Length <= _call.Count);
+        for (int i = 0; i < _inputs.Length; i++)
+        {
+            _inputs[i] = _inputs[i] with { Weight = _call.FloatAt(index + i, "ERR weight value is not a float") };
+        }
+
+        return _inputs.Length;
+    }
+
+    /// <summary>Reads the argument of the option AGGREGATE.</summary>
+    public void ReadAggregate(int index) =>
+        Aggregate = _call.OptionAt(index) switch
+        {
+            "SUM" => Sum,
+            "MIN" => double.MinNumber,
+            "MAX" => double.MaxNumber,
+            _ => throw new CommandException(Errors.Syntax),
+        };
+
+    /// <summary>Returns the result's members. A union repeats a member for each input that has it.</summary>
+    public IEnumerable<Member> Apply(SetOperation operation)
+    {
+        // The order is that of Redis, so sums are rounded in the same way.
+        Input[] smallestFirst = [.. _inputs.OrderBy(static input => input.Count)];
+        return operation switch
+        {
+            SetOperation.Union => smallestFirst.SelectMany(static input => input.Members.Select(input.Weigh)),
+            SetOperation.Intersection => Intersect(smallestFirst[0], smallestFirst[1..]),
+            _ => _inputs[0].Members.Where(member => _inputs.Skip(1).All(other => other.ScoreOf(member.Name) is null)),
+        };
+    }
+
+    public int CountIntersection(int limit) => Apply(SetOperation.Intersection).Take(limit).Count();
+
+    private static double Sum(double total, double score) => ZeroIfNaN(total + score);
+
+    // The sum of both infinities is 0 in Redis, and so is 0 times infinity.
+    private static double ZeroIfNaN(double score) => double.IsNaN(score) ? 0 : score;
+
+    private IEnumerable<Member> Intersect(Input smallest, Input[] others)
+    {
+        foreach (Member member in smallest.Members)
+        {
+            double total = smallest.Weigh(member).Score;
+            int found = 0;
+            while (found < others.Length && others[found].ScoreOf(member.Name) is { } score)
+            {
+                total = Aggregate(total, score * others[found].Weight);
+                found++;
+            }
+
+            if (found == others.Length)
+            {
+                yield return member with
+                {
+                    Score = total,
+                };
+            }
+        }
+    }
+
+    private Input Open(string key)
+    {
+        if (_call.Info.ValueKind == ValueKind.SortedSet && _call.KindOf(key) == ValueKind.SortedSet)
+        {
+            var sorted = new SortedSet(_call.Open(key, ValueKind.SortedSet));
+            return new Input(sorted.Count, sorted.Read(rank: 0, sorted.Count), name => sorted.ScoreOf(name.Span));
+        }
+
+        var set = new FieldTable(_call.Open(key, ValueKind.Set));
+        IEnumerable<Member> members = set.All().Select(static field => new Member(field.Name, Score: 1));
+        return new Input(set.Count, members, name => set.Contains(name.Span) ? 1 : null);
+    }
+
+    // The members are read on demand, each time that they are enumerated.
+    private sealed record Input(
+        long Count,
+        IEnumerable<Member> Members,
+        Func<ReadOnlyMemory<byte>, double?> ScoreOf,
+        double Weight = 1
+    )
+    {
+        public Member Weigh(Member member) => member with { Score = ZeroIfNaN(member.Score * Weight) };
+    }
+}

@@ -1,0 +1,90 @@
+using Diststore.Redis.Types;
+
+namespace Diststore.Redis.Commands;
+
+/// <summary>The options of XADD and XTRIM.</summary>
+internal sealed class StreamTrim
+{
+    private const long DefaultLimitEntries = 10_000;
+
+    private Func<EntryStream, long>? _countExcess;
+    private bool _isApproximate;
+    private long? _limit;
+
+    public StreamTrim(Call call)
+    {
+        while (End < call.Count - 1 && TryReadOption(call))
+        {
+            End++;
+        }
+
+        Call.Require(
+            HasStrategy || _limit is null or 0,
+            "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy"
+        );
+        Call.Require(
+            _isApproximate || _limit is null,
+            "ERR syntax error, LIMIT cannot be used without the special ~ option"
+        );
+    }
+
+    /// <summary>The position of the first argument behind the options.</summary>
+    public int End { get; private set; } = 2;
+
+    public bool HasStrategy => _countExcess is not null;
+
+    public bool MustExist { get; private set; }
+
+    /// <summary>Trims a stream, and returns the number of removed entries.</summary>
+    public long Apply(EntryStream stream)
+    {
+        long count = _countExcess?.Invoke(stream) ?? 0;
+        if (_isApproximate)
+        {
+            // The last block counts as whole, as in Redis.
+            long limit = CollectionCommands.LimitOf(_limit ?? DefaultLimitEntries);
+            bool removesAll = count == stream.Length && count <= limit;
+            count = removesAll ? count : Math.Min(stream.RoundToBlocks(count), limit);
+        }
+
+        stream.Trim(count);
+        return Math.Max(0, count);
+    }
+
+    // Leaves End at the last argument of the option.
+    private bool TryReadOption(Call call)
+    {
+        switch (call.OptionAt(End))
+        {
+            case "MAXLEN":
+                SkipToThreshold(call);
+                long maxLength = call.IntegerAt(End);
+                Call.Require(maxLength >= 0, "ERR The MAXLEN argument must be >= 0.");
+                _countExcess = stream => stream.Length - maxLength;
+                return true;
+            case "MINID":
+                SkipToThreshold(call);
+                UInt128 minId = call.IdAt(End);
+                _countExcess = stream => stream.CountBefore(minId);
+                return true;
+            case "LIMIT":
+                End++;
+                _limit = call.IntegerAt(End);
+                Call.Require(_limit >= 0, "ERR The LIMIT argument must be >= 0.");
+                return true;
+            case "NOMKSTREAM":
+                MustExist = true;
+                return true;
+            default:
+                return false;
+        }
+    }
+
+    private void SkipToThreshold(Call call)
+    {
+        Call.Require(!HasStrategy, "ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
+        string sign = call.OptionAt(End + 1);
+        _isApproximate = sign == "~";
+        End += sign is "~" or "=" ? 2 : 1;
+    }
+}

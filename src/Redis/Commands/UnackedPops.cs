@@ -1,0 +1,125 @@
+using System.Text;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Redis.Types;
+
+namespace Diststore.Redis.Commands;
+
+/// <summary>
+/// An unacked pop is a deferred task with the elements that a blocking pop has taken. The client's process acknowledges
+/// it when the reply has arrived. Otherwise the primary requeues the elements. So a node that dies causes a duplicate,
+/// and no loss.
+/// </summary>
+internal static class UnackedPops
+{
+    /// <summary>The time after which a pop is requeued.</summary>
+    public static readonly TimeSpan Lifetime = TimeSpan.FromSeconds(10);
+
+    // The limits of one pop. One step must be able to put all elements back.
+    private const int MaxElements = 1000;
+    private const int MaxBytes = 2 << 20;
+
+    private const int MaxPopsPerFlushStep = 4096;
+
+    /// <summary>Returns the beginning of the ids of a database's attempts.</summary>
+    public static string IdPrefixOf(int database) => $"{database}/";
+
+    /// <summary>Returns the command that requeues a pop now, if it is still unacked.</summary>
+    public static Command RequeueNow(string id) => new ResumeTask(TaskKind.RequeuePop, id);
+
+    /// <summary>
+    /// Stores the next elements at a side, if the command is an attempt. Returns how many elements the
+    /// command may take: at least one, and at most <paramref name="count"/>.
+    /// </summary>
+    public static long Add(Call call, string key, Collection collection, Side side, long count)
+    {
+        if (call.Command.AttemptId is not { } id)
+        {
+            return count;
+        }
+
+        var state = new PageWriter();
+        state.Bytes(Encoding.UTF8.GetBytes(key));
+        state.Number(collection.Kind == ValueKind.List ? 0 : 1);
+        state.Number(side == Side.Left ? 0 : 1);
+        long taken = 0;
+        int bytes = 0;
+        foreach (Item item in ListCommands.ReadFrom(collection.Items, side, Math.Min(count, MaxElements)))
+        {
+            bytes += item.Key.Length + item.Value.Length;
+            if (bytes > MaxBytes && taken > 0)
+            {
+                break;
+            }
+
+            state.Bytes(item.Key.Span);
+            state.Bytes(item.Value.Span);
+            taken++;
+        }
+
+        call.Keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state.Finish()), Lifetime);
+        return taken;
+    }
+
+    /// <summary>Puts the elements back. Returns the reason if some of them are dropped, or null.</summary>
+    public static string? Requeue(KeySpace keys, byte[] state, int pageBytes)
+    {
+        var reader = new PageReader(state);
+        string key = Encoding.UTF8.GetString(reader.Bytes().Span);
+        ValueKind kind = reader.Number() == 0 ? ValueKind.List : ValueKind.SortedSet;
+        Side side = reader.Number() == 0 ? Side.Left : Side.Right;
+        var items = new Stack<Item>(); // the first element goes back last, and so is the first again
+        while (!reader.IsAtEnd)
+        {
+            items.Push(new Item(reader.Bytes(), reader.Bytes()));
+        }
+
+        if (keys.Find(key) is { } head && CollectionValues.KindOf(head.Format) != kind)
+        {
+            return $"{Uri.EscapeDataString(key)} has another type now";
+        }
+
+        Collection collection = Collection.Open(keys, key, kind, pageBytes);
+        long countBefore = collection.Items.Count;
+        foreach (Item item in items)
+        {
+            if (kind == ValueKind.List)
+            {
+                ListCommands.Add(collection.Items, side, item);
+            }
+            else
+            {
+                new SortedSet(collection).AddIfAbsent(item);
+            }
+        }
+
+        collection.Save();
+        bool areAllBack = collection.Items.Count - countBefore == items.Count;
+        return areAllBack ? null : $"{Uri.EscapeDataString(key)} has the member again";
+    }
+
+    /// <summary>Evaluates a <see cref="FlushPops"/>, and returns its reply.</summary>
+    public static string Flush(KeySpace keys, FlushPops flush)
+    {
+        long usedBefore = keys.UsedBytes;
+        HeadPage page = keys.Scan(KeyOf(flush.IdPrefix), flush.After, MaxPopsPerFlushStep);
+        byte[] prefix = Encoding.UTF8.GetBytes(flush.KeyPrefix);
+        foreach (EntryHead pop in page.Heads)
+        {
+            if (new PageReader(keys.ValueOf(pop.Key)!).Bytes().Span.StartsWith(prefix))
+            {
+                keys.DeleteExisting(pop.Key);
+            }
+
+            if (keys.UsedBytes - usedBefore > Command.MaxBytes)
+            {
+                return pop.Key;
+            }
+        }
+
+        return page.Next ?? "";
+    }
+
+    /// <summary>Returns the key of an unacked pop.</summary>
+    public static string KeyOf(string id) => InternalKeys.OfTask(TaskKind.RequeuePop, id);
+}

@@ -1,0 +1,59 @@
+using System.Text;
+
+namespace Diststore.Redis.Resp;
+
+/// <summary>
+/// The texts of errors. Clients parse the first word and sometimes the rest, so the texts match those of Redis.
+/// </summary>
+internal static class Errors
+{
+    public const string Syntax = "ERR syntax error";
+    public const string NoInteger = "ERR value is not an integer or out of range";
+    public const string NoNegation =
+        "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";
+    public const string NoFloat = "ERR value is not a valid float";
+    public const string NoDatabase = "ERR DB index is out of range";
+    public const string WrongType = "WRONGTYPE Operation against a key holding the wrong kind of value";
+    public const string DamagedCollection =
+        "ERR a page of this key is missing or damaged; restore a backup, or remove the key with DEL";
+    public const string NoScript = "NOSCRIPT No matching script. Please use EVAL.";
+
+    /// <summary>The cluster has no room for more data. The first words are those of Redis.</summary>
+    public const string DataLimitReached =
+        "OOM command not allowed when used memory > 'maxmemory': the data has reached Data:MaxBytes";
+    public const string LostPrimary = "LOADING this process reaches no primary; try again, or try another one";
+    public const string PipelineTooLong =
+        "LOADING this command and all later ones were not executed: they exceed Limits:MaxBytesInFlight, "
+        + "and the client reads no replies; send shorter pipelines";
+    public const string ReplyLost = "ERR done, but the reply was lost";
+
+    private const int MaxQuotedBytes = 128;
+    private const int MaxQuotedArguments = 4;
+
+    /// <summary>Returns the error for an unexpected exception.</summary>
+    public static string Internal(Exception exception) =>
+        $"ERR internal error: {exception.GetType().Name}: {exception.Message}";
+
+    /// <summary>Returns the text of an error reply, or null for any other reply.</summary>
+    public static string? TextOf(ReadOnlySpan<byte> reply) =>
+        reply is [(byte)'-', _, _, ..] ? Encoding.UTF8.GetString(reply[1..^2]) : null; // without the line end
+
+    public static string Arity(string command) => $"ERR wrong number of arguments for '{command}' command";
+
+    public static string UnknownCommand(byte[][] arguments)
+    {
+        IEnumerable<byte[]> firstArguments = arguments.Skip(1).Take(MaxQuotedArguments);
+        string quoted = string.Concat(firstArguments.Select(static argument => $"'{ToShortText(argument)}' "));
+        return $"ERR unknown command '{ToShortText(arguments[0])}', with args beginning with: {quoted}";
+    }
+
+    public static string UnknownSubcommand(byte[][] arguments)
+    {
+        string command = ToShortText(arguments[0]).ToLowerInvariant();
+        return $"ERR unknown subcommand '{ToShortText(arguments[1])}' or wrong number of arguments for '{command}' command";
+    }
+
+    /// <summary>Decodes an argument as UTF-8, cut to a length that suits an error. Adds no quotation marks.</summary>
+    public static string ToShortText(byte[] argument) =>
+        Encoding.UTF8.GetString(argument.AsSpan(0, Math.Min(argument.Length, MaxQuotedBytes)));
+}

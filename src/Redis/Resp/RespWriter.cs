@@ -1,0 +1,226 @@
+using System.Buffers;
+using System.Buffers.Text;
+using System.Text;
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Redis.Resp;
+
+/// <summary>Writes replies in RESP2 or RESP3 (the Redis serialization protocol) to memory. Not thread-safe.</summary>
+internal sealed class RespWriter(int protocol = 2)
+{
+    /// <summary>
+    /// The size of the largest buffer that <see cref="Clear"/> keeps for reuse. Without this limit, each idle
+    /// connection could hold a huge buffer.
+    /// </summary>
+    public const int MaxKeptBytes = 16 * 1024;
+
+    /// <summary>The maximum length of the reply of a command, a script or a transaction, in bytes.</summary>
+    public const int MaxReplyBytes = 16 << 20;
+
+    private const int LineEndBytes = 2;
+    private const int MaxHeaderBytes = 1 + 20 + LineEndBytes; // the type, a 64-bit number and the line end
+    private const int InitialBytes = 2 * MaxHeaderBytes;
+
+    private ArrayBufferWriter<byte> _bytes = new(InitialBytes);
+
+    /// <summary>The version of the protocol: 2 or 3.</summary>
+    public int Protocol { get; set; } = protocol;
+
+    /// <summary>The limit for the written bytes. A write beyond it throws <see cref="WorkLimitException"/>.</summary>
+    public long MaxBytes { get; set; } = long.MaxValue;
+
+    /// <summary>The number of written bytes.</summary>
+    public int Length => _bytes.WrittenCount;
+
+    /// <summary>The written bytes. They are valid until the next write after <see cref="Clear"/>.</summary>
+    public ReadOnlyMemory<byte> Written => _bytes.WrittenMemory;
+
+    /// <summary>Returns the reply for an error.</summary>
+    public static byte[] ErrorOf(string text) => Encode(reply => reply.Error(text));
+
+    /// <summary>Returns the bytes that a function writes.</summary>
+    public static byte[] Encode(Action<RespWriter> write)
+    {
+        var reply = new RespWriter();
+        write(reply);
+        return reply.Take();
+    }
+
+    /// <summary>Returns a copy of the written bytes, and clears the writer.</summary>
+    public byte[] Take()
+    {
+        byte[] bytes = _bytes.WrittenSpan.ToArray();
+        Clear();
+        return bytes;
+    }
+
+    /// <summary>
+    /// Empties the writer. A buffer above <see cref="MaxKeptBytes"/> is replaced and not overwritten, so a caller can
+    /// keep using <see cref="Written"/>.
+    /// </summary>
+    public void Clear()
+    {
+        if (_bytes.Capacity > MaxKeptBytes)
+        {
+            _bytes = new ArrayBufferWriter<byte>(InitialBytes);
+        }
+
+        _bytes.ResetWrittenCount();
+    }
+
+    /// <summary>Drops all but the first bytes.</summary>
+    public void Truncate(int length)
+    {
+        _bytes.ResetWrittenCount();
+        _bytes.Advance(length);
+    }
+
+    /// <summary>Appends bytes that are already encoded.</summary>
+    public void Raw(ReadOnlySpan<byte> reply)
+    {
+        if ((long)Length + reply.Length > MaxBytes)
+        {
+            throw new WorkLimitException($"its reply has more than {MaxBytes >> 20} MiB");
+        }
+
+        _bytes.Write(reply);
+    }
+
+    public void Ok() => Raw("+OK\r\n"u8);
+
+    public void Status(string text) => Raw(Encoding.UTF8.GetBytes($"+{text}\r\n"));
+
+    /// <summary>
+    /// Writes an error. The first word of the text is the error code. The text may quote the client, so line ends are
+    /// replaced.
+    /// </summary>
+    public void Error(string text)
+    {
+        string line = text.Replace('\r', ' ').Replace('\n', ' ');
+        Raw(Encoding.UTF8.GetBytes($"-{line}\r\n"));
+    }
+
+    public void Integer(long number) => WriteHeader(':', number);
+
+    public void Integer(bool isTrue) => WriteHeader(':', isTrue ? 1 : 0);
+
+    /// <summary>Writes a bulk string: any bytes, with their length in front.</summary>
+    public void Bulk(ReadOnlySpan<byte> value) => WriteWithLength('$', value);
+
+    public void Bulk(string text) => Bulk(Encoding.UTF8.GetBytes(text));
+
+    /// <summary>Writes two bulk strings, such as a name and its value in a <see cref="Map"/>.</summary>
+    public void Bulks(string first, string second)
+    {
+        Bulk(first);
+        Bulk(second);
+    }
+
+    /// <summary>Writes a string in which each character stands for one byte (Latin-1), or a null reply.</summary>
+    public void Latin1BulkOrNull(string? item) => BulkOrNull(item is null ? null : Encoding.Latin1.GetBytes(item));
+
+    public void Null() => Raw(Protocol == 3 ? "_\r\n"u8 : "$-1\r\n"u8);
+
+    public void BulkOrNull(byte[]? value)
+    {
+        if (value is null)
+        {
+            Null();
+        }
+        else
+        {
+            Bulk(value);
+        }
+    }
+
+    public void NullArray() => Raw(Protocol == 3 ? "_\r\n"u8 : "*-1\r\n"u8);
+
+    /// <summary>Writes a text for people: a verbatim string in RESP3, and a bulk string in RESP2.</summary>
+    public void Verbatim(string text)
+    {
+        if (Protocol == 3)
+        {
+            WriteWithLength('=', Encoding.UTF8.GetBytes($"txt:{text}"));
+        }
+        else
+        {
+            Bulk(text);
+        }
+    }
+
+    /// <summary>Writes the reply of TIME.</summary>
+    public void Time(DateTimeOffset now)
+    {
+        (long seconds, long ticks) = Math.DivRem((now - DateTimeOffset.UnixEpoch).Ticks, TimeSpan.TicksPerSecond);
+        Array(2);
+        Bulks($"{seconds}", $"{ticks / TimeSpan.TicksPerMicrosecond}");
+    }
+
+    /// <summary>Begins an array. Its elements follow.</summary>
+    public void Array(long count) => WriteHeader('*', count);
+
+    /// <summary>Begins a map. Its names and values follow.</summary>
+    public void Map(long pairs)
+    {
+        if (Protocol == 3)
+        {
+            WriteHeader('%', pairs);
+        }
+        else
+        {
+            Array(2 * pairs);
+        }
+    }
+
+    /// <summary>
+    /// Writes a push, which is an array in RESP2. This method adds only the type marker. The head has the number of
+    /// elements, and all elements but the last. The tail is the last element. Head and tail are already encoded.
+    /// </summary>
+    public void Push(ReadOnlySpan<byte> head, ReadOnlySpan<byte> tail)
+    {
+        Raw(Protocol == 3 ? ">"u8 : "*"u8);
+        Raw(head);
+        Raw(tail);
+    }
+
+    /// <summary>Begins a set. Its members follow.</summary>
+    public void Set(long count) => WriteHeader(Protocol == 3 ? '~' : '*', count);
+
+    /// <summary>Writes a number with a fraction: a double in RESP3, and a bulk string in RESP2.</summary>
+    public void Double(double number)
+    {
+        string text = Numbers.Format(number);
+        if (Protocol == 3)
+        {
+            Raw(Encoding.ASCII.GetBytes($",{text}\r\n"));
+        }
+        else
+        {
+            Bulk(text);
+        }
+    }
+
+    /// <summary>Begins an array whose elements may be pairs. RESP2 does not nest the pairs.</summary>
+    public void Elements(long count, bool arePairs) => Array(arePairs && Protocol == 2 ? 2 * count : count);
+
+    /// <summary>Begins a pair among the <see cref="Elements"/>.</summary>
+    public void Pair() => Raw(Protocol == 3 ? "*2\r\n"u8 : []);
+
+    private void WriteWithLength(char type, ReadOnlySpan<byte> value)
+    {
+        // Reserves all space first. Otherwise the buffer could grow and be copied several times.
+        _ = _bytes.GetSpan(MaxHeaderBytes + value.Length + LineEndBytes);
+        WriteHeader(type, value.Length);
+        Raw(value);
+        Raw("\r\n"u8);
+    }
+
+    private void WriteHeader(char type, long number)
+    {
+        Span<byte> header = _bytes.GetSpan(MaxHeaderBytes);
+        header[0] = (byte)type;
+        Utf8Formatter.TryFormat(number, header[1..], out int digits);
+        "\r\n"u8.CopyTo(header[(1 + digits)..]);
+        _bytes.Advance(1 + digits + LineEndBytes);
+    }
+}

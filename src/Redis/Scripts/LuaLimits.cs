@@ -1,0 +1,244 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Runtime.ExceptionServices;
+using System.Runtime.InteropServices;
+using System.Text;
+using Diststore.Core.Model.Entries;
+using KeraLua;
+
+namespace Diststore.Redis.Scripts;
+
+/// <summary>
+/// Creates an interpreter, and limits its time and memory. Lua raises errors by <c>longjmp</c>, which must not pass a
+/// frame of .NET. So .NET gets all the memory that it asks for, and only a hook that is written in Lua ends a script.
+/// Not thread-safe.
+/// </summary>
+[SuppressMessage("Reliability", "CA1001", Justification = "The interpreter has a finalizer.")]
+internal sealed class LuaLimits
+{
+    /// <summary>The memory for a script's data and garbage, in bytes.</summary>
+    public const int MaxBytes = 64 << 20;
+
+    /// <summary>
+    /// The keys of one table, apart from the elements of a list. If a table grows, one instruction inserts all its keys
+    /// again. A script can choose numbers that all collide then: 32,768 of them take 1.5 s.
+    /// </summary>
+    public const int MaxTableKeys = 1 << 14;
+
+    /// <summary>The time of a script, or of all scripts in a transaction.</summary>
+    public static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(200);
+
+    // One instruction or call can read a whole string, at up to 15 ns for each byte. So strings have a limited length,
+    // and the time is checked more often if a script has large blocks. A byte of a table or of the stack costs less.
+    private const int MaxStringBytes = 17 << 20;
+    private const int MaxBytesBetweenChecks = 8 << 20;
+    private const int TableCostDivisor = 8;
+    private const int MaxInstructionsBetweenChecks = 64;
+    private const int LargeBlockBytes = 4096;
+    private const int TableKeyBytes = 24; // see Node in lobject.h
+
+    private static readonly string TooManyKeys = $"a table has more than {MaxTableKeys} keys";
+
+    // Static, because the interpreter's finalizer frees its memory when this object may be gone.
+    private static readonly LuaAlloc Allocator = Allocate;
+
+    [ThreadStatic]
+    private static LuaLimits? _current;
+
+    private readonly LuaHookFunction _checkingHook; // the interpreter has only the address of this delegate
+    private LuaHookFunction? _stoppingHook;
+    private CommandClock? _clock;
+    private TimeSpan _beganAt; // on _clock, as if the earlier scripts of a transaction were part of this one
+    private long _bytesBefore;
+    private int _instructionsBetweenChecks;
+    private bool _isInLua;
+    private LuaType _lastCreated;
+    private Exception? _failure;
+
+    public LuaLimits() => _checkingHook = (_, _) => CheckTime();
+
+    public Lua Lua { get; } = new(Allocator, 0) { Encoding = Encoding.UTF8 };
+
+    /// <summary>The memory that scripts have allocated and that is not freed yet, in bytes.</summary>
+    public long Bytes { get; private set; }
+
+    /// <summary>
+    /// Throws if .NET would give a table too many keys. A script could replace them with numbers that collide when the
+    /// table shrinks.
+    /// </summary>
+    public static void CheckTableKeys(long keys)
+    {
+        if (keys > MaxTableKeys)
+        {
+            throw new WorkLimitException(TooManyKeys);
+        }
+    }
+
+    /// <summary>Begins the time and the memory of a script.</summary>
+    public void Begin(CommandClock clock)
+    {
+        _stoppingHook ??= Lua.Hook;
+        _current = this;
+        _clock = clock;
+        _beganAt = clock.Read() - clock.ScriptTime;
+        _bytesBefore = Bytes;
+        CheckEvery(MaxInstructionsBetweenChecks);
+    }
+
+    /// <summary>
+    /// Leaves the time of a command out of the script's time. Otherwise a job queue could not move a thousand jobs on a
+    /// slow machine. <see cref="KeySpace.MaxTime"/> limits both together.
+    /// </summary>
+    public void LeaveOut(TimeSpan commandTime) => _beganAt += commandTime;
+
+    /// <summary>Ends a script.</summary>
+    public void End()
+    {
+        _clock!.ScriptTime = _clock.Read() - _beganAt;
+        _clock = null;
+        _failure = null;
+        _current = null;
+    }
+
+    /// <summary>Calls the function on the stack, and throws if it was stopped.</summary>
+    public void CallLua(int arguments, int results)
+    {
+        _isInLua = true;
+        LuaStatus status = Lua.PCall(arguments, results, 0);
+        _isInLua = false;
+        ThrowIfStopped();
+        if (status != LuaStatus.OK)
+        {
+            throw new InvalidOperationException(Lua.ToString(-1, callMetamethod: false));
+        }
+    }
+
+    /// <summary>
+    /// Returns a function that Lua can call. Its results are the value that <paramref name="function"/> pushes, and
+    /// whether that is an error. An exception stops the script.
+    /// </summary>
+    public LuaFunction Export(Func<bool> function) =>
+        _ =>
+        {
+            _isInLua = false;
+            int results = 0;
+            try
+            {
+                bool hasSucceeded = function();
+                Lua.PushBoolean(!hasSucceeded);
+                results = 2;
+            }
+            catch (Exception exception)
+            {
+                Stop(exception);
+            }
+
+            _isInLua = true;
+            return results;
+        };
+
+    /// <summary>Throws the reason if the script must end. Each loop over a script's values calls this.</summary>
+    public void ThrowIfStopped()
+    {
+        CheckTime();
+        if (_failure is not null)
+        {
+            ExceptionDispatchInfo.Throw(_failure);
+        }
+    }
+
+    // See lua_Alloc in the Lua reference manual.
+    private static nint Allocate(nint state, nint block, nuint formerSize, nuint size)
+    {
+        if (_current?.TryCount(isNew: block == 0, (long)formerSize, (long)Math.Min(size, int.MaxValue)) == false)
+        {
+            return 0;
+        }
+
+        if (size == 0)
+        {
+            Marshal.FreeHGlobal(block);
+            return 0;
+        }
+
+        return Marshal.ReAllocHGlobal(block, (nint)size);
+    }
+
+    // For a new block, Lua passes the type of the object as the former size.
+    private bool TryCount(bool isNew, long formerSize, long size)
+    {
+        LuaType type = isNew ? (LuaType)formerSize : LuaType.None;
+        long growth = isNew ? size : size - formerSize;
+        if (growth > 0 && Bytes + growth - _bytesBefore > MaxBytes)
+        {
+            StopAtLimit($"it needs more than {MaxBytes >> 20} MiB of memory");
+        }
+
+        // Small blocks are never refused, because each refusal collects all garbage.
+        if (growth >= LargeBlockBytes)
+        {
+            CheckLargeBlock(type, size);
+            if (_failure is not null && _isInLua)
+            {
+                return false;
+            }
+        }
+
+        if (isNew)
+        {
+            _lastCreated = type;
+        }
+
+        Bytes += growth;
+        return true;
+    }
+
+    private void CheckLargeBlock(LuaType type, long size)
+    {
+        // A function of C can rebuild a table again and again.
+        CheckTime();
+
+        // A new block without a type is the buffer of a userdata, or has the places for 2^n keys of a table. A list
+        // that is created with exactly 3 * 2^n elements has such a size too, so it is refused from 49,152 on.
+        (long keys, long rest) = Math.DivRem(size, TableKeyBytes);
+        bool isForKeys = type == LuaType.Nil && _lastCreated != LuaType.UserData && rest == 0 && long.IsPow2(keys);
+        if (_isInLua && isForKeys && keys > MaxTableKeys)
+        {
+            StopAtLimit(TooManyKeys);
+        }
+
+        if (_isInLua && type == LuaType.String && size > MaxStringBytes)
+        {
+            StopAtLimit($"a string has more than {MaxStringBytes >> 20} MiB");
+        }
+
+        long cost = type == LuaType.String ? size : size / TableCostDivisor;
+        long instructions = Math.Max(1, MaxBytesBetweenChecks / cost);
+        if (_failure is null && instructions < _instructionsBetweenChecks)
+        {
+            CheckEvery((int)instructions);
+        }
+    }
+
+    private void CheckEvery(int instructions)
+    {
+        _instructionsBetweenChecks = instructions;
+        Lua.SetHook(_checkingHook, LuaHookMask.Count, instructions);
+    }
+
+    private void CheckTime()
+    {
+        if (_clock!.Read() - _beganAt > MaxTime)
+        {
+            StopAtLimit($"it runs for more than {MaxTime.TotalMilliseconds} ms");
+        }
+    }
+
+    private void StopAtLimit(string reason) => Stop(new WorkLimitException(reason));
+
+    // From now on, each instruction and each call fails. So pcall cannot keep the script running.
+    private void Stop(Exception reason)
+    {
+        _failure ??= reason;
+        Lua.SetHook(_stoppingHook, LuaHookMask.Call | LuaHookMask.Count, 1);
+    }
+}

@@ -1,0 +1,151 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Redis.Resp;
+
+namespace Diststore.Redis.Types;
+
+/// <summary>
+/// A list, a hash, a set, a sorted set or a stream while one command works on it. It has one or two trees. If each tree
+/// is a single leaf, the user's key holds them all. Otherwise the key is <em>paged</em>: it holds only a root that
+/// names the trees, and their pages are internal rows. A command must not open a key twice if it changes the key.
+/// </summary>
+/// <remarks>A new instance is empty. If it is changed and saved, it replaces the key.</remarks>
+internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int pageBytes)
+{
+    // Hashes and sets stay in one entry for longer, so that copies can serve sessions and flags.
+    private const int PagesInUnpagedTable = 16;
+
+    private readonly PageTree?[] _trees = new PageTree?[CollectionValues.TreeCountOf(kind)];
+    private TopPage[]? _unpagedTops; // null if the key is paged, or does not exist
+    private DateTimeOffset? _expiresAt;
+
+    public KeySpace Keys => keys;
+
+    public ValueKind Kind => kind;
+
+    /// <summary>The size at which a page is split.</summary>
+    public int PageBytes => pageBytes;
+
+    /// <summary>The id in the keys of the pages; null if the collection is not paged.</summary>
+    public string? TreeId { get; private set; }
+
+    /// <summary>The tree with the elements. It is empty if the key does not exist.</summary>
+    public PageTree Items => TreeAt(0);
+
+    /// <summary>The second tree: from member to score in a sorted set, and the state and groups of a stream.</summary>
+    public PageTree Index => TreeAt(1);
+
+    /// <summary>True if the index has rows whose elements were removed, see <see cref="SortedSet"/>.</summary>
+    public bool HasStaleRows => Kind == ValueKind.SortedSet && Index.Count > Items.Count;
+
+    /// <summary>
+    /// True if this command has left stale rows in the index. <see cref="Save"/> then adds a task.
+    /// </summary>
+    public bool HasNewStaleRows { get; set; }
+
+    /// <summary>Opens the collection of a key. Throws <see cref="CommandException"/> if it has another type.</summary>
+    public static Collection Open(KeySpace keys, string key, ValueKind kind, int pageBytes)
+    {
+        var collection = new Collection(keys, key, kind, pageBytes);
+        if (keys.Find(key) is not { } head)
+        {
+            return collection;
+        }
+
+        if (CollectionValues.KindOf(head.Format) != kind)
+        {
+            throw new CommandException(Errors.WrongType);
+        }
+
+        collection._expiresAt = head.ExpiresAt;
+        collection.TreeId = head.Format.Tree;
+        if (collection.TreeId is null)
+        {
+            collection._unpagedTops = ParsedTrees.Read(keys, key, keys.ValueOf(key)!, collection.Parse);
+        }
+
+        return collection;
+    }
+
+    /// <summary>Opens the trees of a paged collection without its root, which may have moved.</summary>
+    public static Collection OpenTrees(KeySpace keys, string treeId, ValueKind kind, int pageBytes) =>
+        new(keys, key: "", kind, pageBytes) { TreeId = treeId };
+
+    /// <summary>Returns the size of all trees, see <see cref="PageTree.MeasureBytes"/>.</summary>
+    public long MeasureBytes(long samples) =>
+        Enumerable.Range(0, _trees.Length).Select(TreeAt).Sum(tree => tree.MeasureBytes(tree.Top.Page, samples));
+
+    /// <summary>Stores a copy with pages of its own under another key, with the same expiry.</summary>
+    public void CopyTo(string target)
+    {
+        var copy = new Collection(Keys, target, Kind, PageBytes) { _expiresAt = _expiresAt };
+        for (int i = 0; i < _trees.Length; i++)
+        {
+            PageTree source = TreeAt(i);
+            PageTree tree = copy.TreeAt(i);
+            tree.Top.Seed = source.Top.Seed;
+            foreach (Item item in source.Read(rank: 0, source.Count))
+            {
+                tree.Insert(tree.Count, item);
+            }
+        }
+
+        copy.HasNewStaleRows = HasStaleRows;
+        copy.Save();
+    }
+
+    /// <summary>
+    /// Stores the changes, once, and rewrites the user's key. Deletes the key if no element is left, unless it is a
+    /// stream. If the key no longer names the trees, the primary deletes their pages later.
+    /// </summary>
+    public void Save()
+    {
+        // A needless write would wake waiters and disturb WATCH.
+        if (!Array.Exists(_trees, static tree => tree?.IsChanged == true))
+        {
+            return;
+        }
+
+        if (Items.Count == 0 && Kind != ValueKind.Stream)
+        {
+            Keys.Delete(key);
+            return;
+        }
+
+        var format = new ValueFormat((byte)Kind, ContentType: null, Length: Items.Count);
+        PageTree[] trees = _trees.Length == 1 ? [Items] : [Items, Index];
+        if (Array.TrueForAll(trees, static tree => tree.IsLeaf) && !HasStaleRows)
+        {
+            TopPage[] tops = Array.ConvertAll(trees, static tree => tree.Top);
+            ParsedTrees.Put(Keys, key, tops, format, _expiresAt);
+            return;
+        }
+
+        if (TreeId is null)
+        {
+            TreeId = Keys.NewTreeId();
+            Array.ForEach(trees, static tree => tree.MarkChanged()); // even an unchanged tree needs a row now
+        }
+
+        Array.ForEach(trees, static tree => tree.Save());
+        Keys.Put(key, value: [], format with { Tree = TreeId }, _expiresAt);
+        if (HasNewStaleRows)
+        {
+            TreeTasks.AddIndexCleaning(Keys, TreeId);
+        }
+    }
+
+    private TopPage[] Parse(byte[] value) => CollectionValues.ReadTrees(Kind, value);
+
+    private PageTree TreeAt(int index)
+    {
+        if (_trees[index] is null)
+        {
+            var pages = new StoredPages(this, index);
+            TopPage? top = TreeId is null ? _unpagedTops?[index] : pages.ReadTop();
+            int maxPages = Kind is ValueKind.Hash or ValueKind.Set ? PagesInUnpagedTable : 1;
+            _trees[index] = new PageTree(pages, top ?? new TopPage(), maxPages * PageBytes);
+        }
+
+        return _trees[index]!;
+    }
+}

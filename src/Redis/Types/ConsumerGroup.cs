@@ -1,0 +1,131 @@
+using Diststore.Redis.Commands;
+
+namespace Diststore.Redis.Types;
+
+/// <summary>
+/// A consumer group of a stream. An entry is <em>pending</em> from its delivery to its acknowledgement. It then has the
+/// same row in two tables: that of the group, and that of its consumer.
+/// </summary>
+internal sealed class ConsumerGroup(EntryStream stream, StreamRow row)
+{
+    // An attempt that gets no entry is recorded only this often. Otherwise each would be a write, and wake all readers.
+    private const long AttemptResolutionMilliseconds = 5000;
+
+    // Each delivery stores the names of the group and the consumer. For each so many bytes, it counts once more.
+    private const int NameBytesPerDelivery = 256;
+
+    private readonly StreamTable _pendingByConsumer = stream.Table(StreamTableKind.PendingByConsumer).Of(row.Name);
+
+    public EntryStream Stream => stream;
+
+    public ReadOnlyMemory<byte> Name => row.Name;
+
+    /// <summary>The id of the last entry that was delivered.</summary>
+    public UInt128 LastId { get; set; } = StreamIds.Read(row.Parts[0]);
+
+    /// <summary>The number of entries that were ever added up to <see cref="LastId"/>; it can be unknown.</summary>
+    public long ReadCount { get; private set; } = row.Count;
+
+    public StreamTable Consumers { get; } = stream.Table(StreamTableKind.Consumers).Of(row.Name);
+
+    public StreamTable Pending { get; } = stream.Table(StreamTableKind.PendingByGroup).Of(row.Name);
+
+    /// <summary>The number of entries behind <see cref="LastId"/>; null if it is unknown.</summary>
+    public long? Lag
+    {
+        get
+        {
+            long read = IsCounted ? ReadCount : stream.CountAddedUpTo(LastId);
+            return read == StreamRow.Unknown ? null : stream.AddedCount - read;
+        }
+    }
+
+    // True if no entry behind LastId was removed. Otherwise counting the deliveries would miss that entry.
+    private bool IsCounted =>
+        ReadCount != StreamRow.Unknown && stream.Length > 0 && LastId >= stream.FirstId && !stream.HasGapFrom(LastId);
+
+    public StreamTable PendingOf(ReadOnlyMemory<byte> consumer) => _pendingByConsumer.Of(consumer);
+
+    /// <summary>Returns how many entries one command may deliver to a consumer; at least one.</summary>
+    public int MaxDeliveriesTo(byte[] consumer) =>
+        Math.Max(1, StreamReads.MaxDeliveries / (1 + ((Name.Length + consumer.Length) / NameBytesPerDelivery)));
+
+    /// <summary>Moves the group to the next entry.</summary>
+    public void Advance(UInt128 id)
+    {
+        ReadCount = IsCounted ? ReadCount + 1 : stream.CountAddedUpTo(id);
+        LastId = id;
+    }
+
+    /// <summary>Notes that a consumer has tried to get entries, and creates it if it is new.</summary>
+    /// <param name="consumer">The name.</param>
+    /// <param name="now">The time in Unix milliseconds.</param>
+    /// <param name="isActive">True if entries have become pending for it.</param>
+    public void NoteAttempt(byte[] consumer, long now, bool isActive = false)
+    {
+        StreamRow? known = Consumers.Find(consumer);
+        if (isActive || known is null || Math.Abs(now - known.Time) >= AttemptResolutionMilliseconds)
+        {
+            long activeTime = known?.ActiveTime ?? StreamRow.Unknown;
+            Consumers.Set(new StreamRow(consumer, Parts: [], Count: 0, now, isActive ? now : activeTime));
+        }
+    }
+
+    /// <summary>Makes an entry pending for a consumer, and for no other.</summary>
+    public void Assign(ReadOnlyMemory<byte> id, byte[] consumer, long deliveries, long time)
+    {
+        Acknowledge(id);
+        var pending = new StreamRow(id, [consumer], deliveries, time);
+        Pending.Set(pending);
+        PendingOf(consumer).Set(pending);
+    }
+
+    /// <summary>Ends the pending of an entry. Returns whether it was pending.</summary>
+    public bool Acknowledge(ReadOnlyMemory<byte> id)
+    {
+        if (Pending.Find(id) is not { } pending)
+        {
+            return false;
+        }
+
+        Pending.Remove(id);
+        PendingOf(pending.Parts[0]).Remove(id);
+        return true;
+    }
+
+    /// <summary>Removes a consumer with its pending entries, and returns their number.</summary>
+    public long RemoveConsumer(byte[] consumer)
+    {
+        StreamTable own = PendingOf(consumer);
+        long count = own.Count;
+        if (count == Pending.Count)
+        {
+            Pending.Clear();
+        }
+        else
+        {
+            own.All.ToList().ForEach(pending => Pending.Remove(pending.Name));
+        }
+
+        own.Clear();
+        Consumers.Remove(consumer);
+        return count;
+    }
+
+    /// <summary>Removes the group and saves the stream. The cost is bounded for any group.</summary>
+    public void Destroy()
+    {
+        Consumers.Clear();
+        Pending.Clear();
+        _pendingByConsumer.Clear();
+        stream.Groups.Remove(Name);
+        stream.Save();
+    }
+
+    /// <inheritdoc cref="EntryStream.Save"/>
+    public void Save()
+    {
+        stream.Groups.Set(new StreamRow(Name, [LastId.ToBytes()], ReadCount));
+        stream.Save();
+    }
+}

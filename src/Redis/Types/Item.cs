@@ -1,0 +1,10 @@
+namespace Diststore.Redis.Types;
+
+/// <summary>An element in a <see cref="Page"/>. The bytes must not change.</summary>
+/// <param name="Key">The bytes by which a sorted tree orders its items; empty in a list.</param>
+/// <param name="Value">The other bytes.</param>
+internal readonly record struct Item(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value)
+{
+    /// <summary>The approximate size in a page, in bytes.</summary>
+    public int SizeBytes => 2 + Key.Length + Value.Length;
+}

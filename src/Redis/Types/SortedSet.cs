@@ -1,0 +1,177 @@
+using System.Buffers.Binary;
+
+namespace Diststore.Redis.Types;
+
+/// <summary>An element of a sorted set.</summary>
+internal readonly record struct Member(ReadOnlyMemory<byte> Name, double Score);
+
+/// <summary>
+/// A sorted set in two trees. The first has the members in the order of score and name. The second, the index, finds
+/// the score of a name. If a long range is removed, its rows stay in the index until a task has cleaned them. So a
+/// row of the index counts only if the first tree has that score and name. Otherwise the row is <em>stale</em>.
+/// </summary>
+internal sealed class SortedSet(Collection collection)
+{
+    private const int ScoreBytes = CollectionValues.ScoreBytes;
+
+    // Up to these limits, the rows of a removed range leave the index at once. Each can cost the write of a page.
+    private const int MaxBytesRemovedAtOnce = 1 << 20;
+
+    private int MaxRowsRemovedAtOnce => collection.PageBytes / 4;
+
+    public long Count => Members.Count;
+
+    private PageTree Members => collection.Items;
+
+    private FieldTable Index => field ??= new FieldTable(collection, collection.Index);
+
+    /// <summary>Returns the member with a rank below <see cref="Count"/>.</summary>
+    public Member this[long rank] => MemberOf(Members[rank]);
+
+    /// <inheritdoc cref="PageTree.Read"/>
+    public IEnumerable<Member> Read(long rank, long count, bool isBackward = false) =>
+        Members.Read(rank, count, isBackward).Select(MemberOf);
+
+    /// <summary>Returns the score of a member; null if there is no such member.</summary>
+    public double? ScoreOf(ReadOnlySpan<byte> name)
+    {
+        if (!Index.TryGet(name, out ReadOnlyMemory<byte> value))
+        {
+            return null;
+        }
+
+        double score = CollectionValues.ReadScore(value.Span);
+        return IsStale(name, score) ? null : score;
+    }
+
+    /// <summary>Returns the number of members before this score and name, or up to and including them.</summary>
+    public long RankOf(double score, ReadOnlySpan<byte> name, bool includesEqual = false)
+    {
+        bool exists = Members.TryFind(KeyOf(CollectionValues.OrderOf(score), name), out long rank);
+        return exists && includesEqual ? rank + 1 : rank;
+    }
+
+    /// <summary>Returns the number of members with a lower score, or with at most this score.</summary>
+    public long RankOf(double score, bool includesEqual)
+    {
+        ulong order = CollectionValues.OrderOf(score);
+        return Members.RankOf(KeyOf(includesEqual ? order + 1 : order, name: []));
+    }
+
+    /// <summary>Adds a member, or changes its score. The score must not be NaN.</summary>
+    public void Set(ReadOnlySpan<byte> name, double score)
+    {
+        RemoveFromMembers(name);
+        byte[] key = KeyOf(CollectionValues.OrderOf(score), name);
+        Members.Insert(Members.RankOf(key), new Item(key, Value: default));
+        Index.Set(name, key.AsMemory(0, ScoreBytes));
+    }
+
+    /// <summary>Adds an item of the first tree, unless the set has its member.</summary>
+    public void AddIfAbsent(Item item)
+    {
+        Member member = MemberOf(item);
+        if (ScoreOf(member.Name.Span) is null)
+        {
+            Set(member.Name.Span, member.Score);
+        }
+    }
+
+    /// <summary>Removes a member. Returns whether it existed.</summary>
+    public bool Remove(ReadOnlySpan<byte> name) => RemoveFromMembers(name) && Index.Remove(name);
+
+    /// <summary>Removes <paramref name="count"/> members from a rank on. The cost is bounded for any count.</summary>
+    public void Remove(long rank, long count)
+    {
+        // If no member is left, the key is deleted with both trees, so no row needs to be removed.
+        if ((count == Count && count > 0) || !TryRemoveFromIndex(rank, count))
+        {
+            collection.HasNewStaleRows = true;
+        }
+
+        Members.Remove(rank, count);
+    }
+
+    /// <inheritdoc cref="FieldTable.Scan"/>
+    public List<Member> Scan(long cursor, long count, out long next)
+    {
+        if (Members.IsLeaf && Count <= FieldTable.MaxUnsortedFields)
+        {
+            next = 0;
+            return [.. Read(rank: 0, Count)];
+        }
+
+        List<Field> rows = Index.Scan(cursor, count, out next);
+        rows.RemoveAll(IsStale);
+        return rows.ConvertAll(MemberOf);
+    }
+
+    /// <summary>Checks some rows of the index, and removes the stale ones. Returns the next cursor, or 0.</summary>
+    public long CleanIndex(long cursor, int count)
+    {
+        List<Field> rows = Index.Scan(cursor, count, out long next);
+        rows.FindAll(IsStale).ForEach(row => Index.Remove(row.Name.Span));
+        collection.Index.Save();
+
+        return next;
+    }
+
+    /// <inheritdoc cref="Collection.Save"/>
+    public void Save() => collection.Save();
+
+    private static Member MemberOf(Item item) => new(item.Key[ScoreBytes..], CollectionValues.ReadScore(item.Key.Span));
+
+    private static Member MemberOf(Field row) => new(row.Name, CollectionValues.ReadScore(row.Value.Span));
+
+    private static byte[] KeyOf(ulong order, ReadOnlySpan<byte> name)
+    {
+        byte[] key = new byte[ScoreBytes + name.Length];
+        BinaryPrimitives.WriteUInt64BigEndian(key, order);
+        name.CopyTo(key.AsSpan(ScoreBytes));
+        return key;
+    }
+
+    private bool IsStale(ReadOnlySpan<byte> name, double score) =>
+        collection.HasStaleRows && !Members.TryFind(KeyOf(CollectionValues.OrderOf(score), name), out _);
+
+    private bool IsStale(Field row) => IsStale(row.Name.Span, CollectionValues.ReadScore(row.Value.Span));
+
+    private bool RemoveFromMembers(ReadOnlySpan<byte> name)
+    {
+        if (!Index.TryGet(name, out ReadOnlyMemory<byte> score))
+        {
+            return false;
+        }
+
+        bool exists = Members.TryFind(KeyOf(BinaryPrimitives.ReadUInt64BigEndian(score.Span), name), out long rank);
+        if (exists)
+        {
+            Members.Remove(rank);
+        }
+
+        return exists;
+    }
+
+    // Returns false if some rows of the range stay in the index.
+    private bool TryRemoveFromIndex(long rank, long count)
+    {
+        if (count > MaxRowsRemovedAtOnce)
+        {
+            return false;
+        }
+
+        long bytes = 0;
+        foreach (Member member in Read(rank, count))
+        {
+            if (bytes > MaxBytesRemovedAtOnce)
+            {
+                return false;
+            }
+
+            Index.Remove(member.Name.Span);
+            bytes += member.Name.Length;
+        }
+
+        return true;
+    }
+}

@@ -1,0 +1,124 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Redis.Resp;
+
+namespace Diststore.Redis.Types;
+
+/// <summary>Reads and writes the pages of one <see cref="PageTree"/>. Each page is an internal row.</summary>
+/// <param name="collection">The collection, whose id is in the key of each page.</param>
+/// <param name="treeIndex">The index of the tree in the collection.</param>
+internal sealed class StoredPages(Collection collection, int treeIndex)
+{
+    private readonly List<long> _freed = []; // the numbers of single pages
+    private readonly List<Subtree> _cutOff = [];
+
+    public int PageBytes => collection.PageBytes;
+
+    private KeySpace Keys => collection.Keys;
+
+    /// <summary>Returns the key of a page. The top page has the number 0.</summary>
+    public static string KeyOf(string treeId, int treeIndex, long number) =>
+        $"{InternalKeys.PagesOf(treeId)}{treeIndex}/{number:x}";
+
+    public void CountWork(int work) => Keys.CountWork(work);
+
+    public TopPage ReadTop()
+    {
+        string key = KeyOf(number: 0);
+        return ParsedTrees.Read(Keys, key, ValueOf(key), static value => [TopPage.Read(new PageReader(value))])[0];
+    }
+
+    /// <summary>Loads a page unless it is loaded, and returns it.</summary>
+    public Page Load(Page page)
+    {
+        if (page.IsLoaded)
+        {
+            return page;
+        }
+
+        long countInParent = page.Count;
+        byte[] bytes = ValueOf(KeyOf(page.Number));
+        try
+        {
+            page.Load(new PageReader(bytes));
+            return page.Count == countInParent ? page : throw new CommandException(Errors.DamagedCollection);
+        }
+        catch
+        {
+            Keys.Parsed.Clear(); // otherwise the next command would take the damaged page as loaded
+            throw;
+        }
+    }
+
+    /// <summary>Notes that a page has left the tree. Its children may still be in the tree.</summary>
+    public void Free(Page page)
+    {
+        if (page.Number != 0)
+        {
+            _freed.Add(page.Number);
+        }
+    }
+
+    /// <summary>Notes that a page has left the tree with all pages below it. Reads nothing.</summary>
+    public void FreeSubtree(Page page)
+    {
+        if (page.IsLeaf)
+        {
+            Free(page);
+        }
+        else if (page.IsLoaded)
+        {
+            Free(page);
+            page.Children.ForEach(FreeSubtree);
+        }
+        else
+        {
+            _cutOff.Add(new Subtree(treeIndex, page.Number, page.Height));
+        }
+    }
+
+    /// <summary>Stores the changed pages, deletes the freed ones, and leaves cut subtrees to a task.</summary>
+    public void Save(TopPage top)
+    {
+        SaveChildren(top.Page, top);
+        ParsedTrees.Put(Keys, KeyOf(number: 0), [top]);
+        _freed.ForEach(number => Keys.DeleteExisting(KeyOf(number)));
+        if (_cutOff.Count > 0)
+        {
+            TreeTasks.AddSubtrees(Keys, collection.TreeId!, _cutOff);
+        }
+    }
+
+    // A change marks each page on its way from the top, so the pages below an unchanged page are unchanged too.
+    private void SaveChildren(Page parent, TopPage top)
+    {
+        if (parent.IsLeaf)
+        {
+            return;
+        }
+
+        foreach (Page child in parent.Children)
+        {
+            if (!child.IsChanged)
+            {
+                continue;
+            }
+
+            SaveChildren(child, top);
+            if (child.Number == 0)
+            {
+                top.LastNumber++;
+                child.Number = top.LastNumber;
+            }
+
+            var writer = new PageWriter();
+            child.Write(writer);
+            Keys.Put(KeyOf(child.Number), writer.Finish());
+            child.OnSaved();
+        }
+    }
+
+    private string KeyOf(long number) => KeyOf(collection.TreeId!, treeIndex, number);
+
+    // A missing page must never look empty, because clients would take that as the truth.
+    private byte[] ValueOf(string key) => Keys.ValueOf(key) ?? throw new CommandException(Errors.DamagedCollection);
+}

@@ -1,0 +1,89 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+
+namespace Diststore.Server.Redis.Cluster;
+
+/// <summary>Sends the pipelines of one client, and remembers what each means for the next. Not thread-safe.</summary>
+/// <param name="sender">Sends the pipelines of all clients.</param>
+/// <param name="clientGone">Returns the token that is cancelled when the client has gone.</param>
+/// <param name="onSlow">Called with each command that was slow at the primary.</param>
+internal sealed class ClientPipelines(
+    PipelineSender sender,
+    Func<CancellationToken> clientGone,
+    Action<ClientCommand, TimeSpan> onSlow
+)
+{
+    // After a command that took longer at the primary, the client's next pipeline waits there behind the faster
+    // clients.
+    private static readonly TimeSpan SlowCommandTime = TimeSpan.FromMilliseconds(5);
+
+    private IdempotencyToken? _inDoubt; // of an earlier write, which is fenced before the next one
+    private TimeSpan _writeCost;
+    private TimeSpan _queryCost;
+
+    /// <summary>True if an earlier write may still take effect.</summary>
+    public bool IsInDoubt => _inDoubt is not null;
+
+    /// <summary>Sends a pipeline. If its first command is a query, all must be.</summary>
+    public async ValueTask<PipelineOutcome> SendAsync(Command[] pipeline)
+    {
+        PipelineOutcome outcome;
+        if (pipeline[0].IsQuery)
+        {
+            outcome = await sender.QueryAsync(pipeline, _queryCost);
+
+            // A query that has failed has probably waited among the slow ones.
+            _queryCost = ReportCost(pipeline, outcome) ?? KeySpace.MaxTime;
+        }
+        else
+        {
+            outcome = await sender.WriteAsync(pipeline, _inDoubt, _writeCost, clientGone());
+            _inDoubt = outcome.InDoubt;
+            _writeCost = ReportCost(pipeline, outcome) ?? _writeCost;
+        }
+
+        return outcome;
+    }
+
+    /// <summary>
+    /// Sends one command. Returns the failure of the request or of the command, or else passes on the reply.
+    /// </summary>
+    public async Task<Failure?> SendAloneAsync(Command command, Action<byte[]> onReply)
+    {
+        PipelineOutcome outcome = await SendAsync([command]);
+        if (outcome.Result?.Results[0].Reply is not { } reply)
+        {
+            return outcome.Failure ?? Failure.Unknown("the reply was lost");
+        }
+
+        Failure? failure = Errors.TextOf(reply);
+        if (failure is null)
+        {
+            onReply(reply);
+        }
+
+        return failure;
+    }
+
+    // Returns the time of the pipeline's slow commands; null if it has no result.
+    private TimeSpan? ReportCost(Command[] pipeline, PipelineOutcome outcome)
+    {
+        if (outcome.Result?.Results is not { } results)
+        {
+            return null;
+        }
+
+        TimeSpan cost = TimeSpan.Zero;
+        for (int i = 0; i < results.Length; i++)
+        {
+            if (results[i].Time > SlowCommandTime && pipeline[i] is ClientCommand command)
+            {
+                cost += results[i].Time;
+                onSlow(command, results[i].Time);
+            }
+        }
+
+        return cost;
+    }
+}

@@ -1,0 +1,223 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Server.Redis.Cluster;
+
+/// <summary>
+/// Sends the pipelines of all connections of a process to the primary. A token here is always an idempotency token.
+/// Thread-safe.
+/// </summary>
+internal sealed class PipelineSender
+{
+    private const int HashBytes = 32; // the size of a SHA-256: of an idempotency key's hash, and of a fingerprint
+
+    // No attempt begins later than this after the start of a command. The margin before MaxWait lets a pipeline that
+    // was never sent fail with "nothing was done", and not with an unknown outcome.
+    private static readonly TimeSpan AttemptDeadline = ClusterCalls.MaxWait - TimeSpan.FromMilliseconds(250);
+
+    // A fingerprint detects an idempotency key that is reused for another request. The idempotency keys of pipelines
+    // are random, so pipelines need no fingerprint.
+    private static readonly byte[] NoFingerprint = new byte[HashBytes];
+
+    // A committed position from the replies to recent writes. Each new idempotency token carries this position.
+    private readonly RecentPosition _recentPosition;
+
+    private readonly ClusterCalls _cluster;
+    private readonly Random _random;
+    private readonly int _maxValueBytes;
+    private readonly PipelineCoalescer _writes;
+    private readonly PipelineCoalescer _queries;
+
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="random">Creates tokens. Must be thread-safe if sessions run on several threads.</param>
+    /// <param name="maxValueBytes">The maximum length of a value.</param>
+    public PipelineSender(ClusterCalls cluster, Random random, int maxValueBytes)
+    {
+        _cluster = cluster;
+        _random = random;
+        _maxValueBytes = maxValueBytes;
+        _recentPosition = new RecentPosition(Time);
+        _writes = new PipelineCoalescer(Time, SendCoalescedAsync);
+        _queries = new PipelineCoalescer(Time, request => SendQueryAsync([.. request.Pipelines], request.Began));
+    }
+
+    private TimeProvider Time => _cluster.Time;
+
+    /// <summary>
+    /// Sends a pipeline that begins with a write. After a failover, repeats the request with the same token.
+    /// </summary>
+    /// <param name="pipeline">At least one command.</param>
+    /// <param name="inDoubt">The token of an earlier request of this client that may still take effect.</param>
+    /// <param name="expectedCost">
+    /// See <see cref="CommandRequest.ExpectedCost"/>. Unless it is zero, the pipeline is sent alone, because the others
+    /// would wait with it.
+    /// </param>
+    /// <param name="clientGone">
+    /// Cancelled when the client has gone. That shortens the wait to <see cref="ClusterCalls.MaxWaitWithoutClient"/>.
+    /// </param>
+    public async Task<PipelineOutcome> WriteAsync(
+        Command[] pipeline,
+        IdempotencyToken? inDoubt = null,
+        TimeSpan expectedCost = default,
+        CancellationToken clientGone = default
+    )
+    {
+        long began = Time.GetTimestamp();
+
+        // Otherwise the earlier request could overwrite this one.
+        if (inDoubt is not null && await FenceAsync(pipelines: [], inDoubt, began) is { InDoubt: not null })
+        {
+            return new PipelineOutcome(Result: null, Failure.NothingDone(ClusterCalls.NoAnswer), inDoubt);
+        }
+
+        bool mayCoalesce = inDoubt is null && expectedCost == TimeSpan.Zero;
+        if (mayCoalesce && await _writes.TrySendAsync(pipeline, began, clientGone) is { } coalesced)
+        {
+            return coalesced;
+        }
+
+        var request = new CommandRequest([pipeline], NewToken(), _maxValueBytes, expectedCost);
+        RequestOutcome outcome = await SendUntilAnsweredAsync(request, began, clientGone);
+        return outcome.Of(index: 0);
+    }
+
+    /// <summary>
+    /// Sends a pipeline of queries. Only reads of headers are coalesced, because any other query can be slow.
+    /// </summary>
+    public async Task<PipelineOutcome> QueryAsync(Command[] pipeline, TimeSpan expectedCost)
+    {
+        long began = Time.GetTimestamp();
+        bool mayCoalesce = Array.TrueForAll(pipeline, static command =>
+            command is { Work: CommandWork.Light, ValueKeys: [] }
+        );
+        if (mayCoalesce && await _queries.TrySendAsync(pipeline, began, CancellationToken.None) is { } coalesced)
+        {
+            return coalesced;
+        }
+
+        RequestOutcome outcome = await SendQueryAsync([pipeline], began, expectedCost);
+        return outcome.Of(index: 0);
+    }
+
+    private static RequestOutcome FailureOf(PrimaryRequest request, string reason) =>
+        request.IsRepeat
+            ? new(Results: null, Failure.Unknown(reason), request.IdempotencyToken)
+            : new(Results: null, Failure.NothingDone(reason));
+
+    private async Task<RequestOutcome> SendQueryAsync(
+        Command[][] pipelines,
+        long began,
+        TimeSpan expectedCost = default
+    )
+    {
+        var request = new CommandRequest(pipelines, IdempotencyToken: null, _maxValueBytes, expectedCost);
+        QueryResult result = await _cluster.WithinMaxWaitAsync(
+            _cluster.Store.QueryAsync(request),
+            late: new QueryResult(Pipelines: null, ClusterCalls.NoAnswer),
+            began
+        );
+        return result.Pipelines is null ? FailureOf(request, result.Detail!) : new RequestOutcome(result.Pipelines);
+    }
+
+    private async Task<RequestOutcome> SendCoalescedAsync(CoalescedRequest coalesced)
+    {
+        var request = new CommandRequest([.. coalesced.Pipelines], NewToken(), _maxValueBytes);
+        using var anyClientGone = CancellationTokenSource.CreateLinkedTokenSource([.. coalesced.ClientsGone]);
+        RequestOutcome outcome = await SendUntilAnsweredAsync(request, coalesced.Began, anyClientGone.Token);
+        if (outcome.Results is not null || request.Pipelines.Length == 1 || !anyClientGone.IsCancellationRequested)
+        {
+            return outcome;
+        }
+
+        // The attempts have ended early, because the pipeline of a client that has gone must not take effect late. The
+        // other clients still wait. They get the results of an earlier attempt, or else send their pipelines again.
+        if (outcome.InDoubt is { } token)
+        {
+            return await FenceAsync(request.Pipelines, token, coalesced.Began);
+        }
+
+        return outcome.Failure?.Kind == FailureKind.NothingDone ? new RequestOutcome(Results: []) : outcome;
+    }
+
+    // Makes sure that a request cannot take effect later.
+    private ValueTask<RequestOutcome> FenceAsync(Command[][] pipelines, IdempotencyToken token, long began) =>
+        SendUntilAnsweredAsync(new CommandRequest(pipelines, token).As(Attempt.Fence), began, CancellationToken.None);
+
+    // Sends a request until the primary answers or the time is up. After the first unknown outcome, the request is
+    // a repeat. From then on, the token keeps its committed position, which is from before that attempt.
+    // The primary uses the position to tell whether the request's idempotency record may have expired.
+    private async ValueTask<RequestOutcome> SendUntilAnsweredAsync(
+        PrimaryRequest request,
+        long began,
+        CancellationToken clientGone
+    )
+    {
+        TimeSpan deadline = clientGone.IsCancellationRequested ? ClusterCalls.MaxWaitWithoutClient : AttemptDeadline;
+        TimeSpan timeLeft = _cluster.TimeLeft(began, deadline);
+        if (timeLeft == TimeSpan.Zero)
+        {
+            return FailureOf(request, ClusterCalls.NoAnswer);
+        }
+
+        using var stopAttempts = new CancellationTokenSource(timeLeft, Time);
+        using CancellationTokenRegistration onClientGone = clientGone.UnsafeRegister(
+            _ => stopAttempts.CancelAfter(_cluster.TimeLeft(began, ClusterCalls.MaxWaitWithoutClient)),
+            state: null
+        );
+        while (true)
+        {
+            WriteResult result = await _cluster.WithinMaxWaitAsync(
+                _cluster.Store.WriteAsync(request, stopAttempts.Token),
+                late: new WriteResult(WriteOutcome.Unknown, Version: default, Node: "", ClusterCalls.NoAnswer),
+                began
+            );
+            _recentPosition.Update(result);
+            if (result.Pipelines is not null)
+            {
+                return new RequestOutcome(result.Pipelines);
+            }
+
+            if (result.Outcome == WriteOutcome.Outdated && request.IsRepeat)
+            {
+                // An earlier attempt may have taken effect, but its idempotency record may have expired. The primary
+                // refuses all further attempts as outdated, so the request is no longer in doubt.
+                return new RequestOutcome(
+                    Results: null,
+                    Failure.Unknown("the primary no longer remembers its outcome")
+                );
+            }
+
+            // After an unknown outcome, the request may have taken effect, so further attempts are repeats. But the
+            // primary refuses a token without a position as outdated.
+            if (result.Outcome == WriteOutcome.Unknown && request.IdempotencyToken!.Position is not null)
+            {
+                request = request.AfterUnknownOutcome();
+            }
+
+            bool isTimeUp = Time.GetElapsedTime(began) + ClusterCalls.RetryPause >= AttemptDeadline;
+            if (stopAttempts.IsCancellationRequested || isTimeUp)
+            {
+                return FailureOf(request, result.Detail ?? ClusterCalls.NoAnswer);
+            }
+
+            if (result.Outcome == WriteOutcome.Outdated)
+            {
+                // No attempt has taken effect, so the request is sent again at once, with a newer committed position.
+                request = request.WithPosition(result.Committed);
+            }
+            else
+            {
+                await Task.Delay(ClusterCalls.RetryPause, Time, CancellationToken.None);
+            }
+        }
+    }
+
+    private IdempotencyToken NewToken()
+    {
+        // Redis clients send no idempotency key. Random bytes stand in for the hash of an idempotency key.
+        Span<byte> hash = stackalloc byte[HashBytes];
+        _random.NextBytes(hash);
+        string recordKey = InternalKeys.IdempotencyRecord(hash);
+        return new IdempotencyToken(recordKey, NoFingerprint, ClusterCalls.MaxWait, _recentPosition.Value);
+    }
+}

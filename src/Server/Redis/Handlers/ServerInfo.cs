@@ -1,0 +1,219 @@
+using System.Diagnostics;
+using System.Text;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Stores;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.Sessions;
+
+namespace Diststore.Server.Redis.Handlers;
+
+/// <summary>
+/// Executes one INFO, CONFIG or WAIT. The figures about the data come from the primary, and all others from this
+/// process. A figure that is unknown is left out. A command writes its reply, or returns the failure.
+/// </summary>
+internal sealed class ServerInfo(Backend backend, IClient client, int database, RespWriter reply)
+{
+    /// <summary>Clients decide by this version which commands they can use.</summary>
+    public const string RedisVersion = "7.4.0";
+
+    /// <summary>The longest wait of INFO and CONFIG for the primary. Clients send these while they connect.</summary>
+    public static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(1);
+
+    private static readonly DateTimeOffset ProcessStart = Process.GetCurrentProcess().StartTime;
+
+    private static readonly string[] Sections =
+    [
+        "Server",
+        "Clients",
+        "Memory",
+        "Persistence",
+        "Stats",
+        "Replication",
+        "Cluster",
+        "Keyspace",
+    ];
+
+    private readonly ClusterCalls _cluster = backend.Cluster;
+    private KeyTotals? _totals; // null without an answer of the primary
+    private string _mode = "standalone";
+
+    private TimeSpan Uptime => _cluster.Time.GetUtcNow() - ProcessStart;
+
+    // The policy is that of the selected database, so job queues warn if their database is a cache. "lrm" is Redis'
+    // name for "least recently modified". Database 0 is never a cache.
+    private string? Policy =>
+        _totals?.CacheGroups.Contains(database) switch
+        {
+            true => "allkeys-lrm",
+            null when database > 0 => null,
+            _ => "noeviction",
+        };
+
+    public async Task<Failure?> InfoAsync(byte[][] arguments, bool isSentinel)
+    {
+        _mode = isSentinel ? "sentinel" : _mode;
+        if (SectionsOf(arguments).Any(static section => section is "Memory" or "Stats" or "Keyspace"))
+        {
+            await ReadTotalsAsync();
+        }
+
+        return Info(arguments);
+    }
+
+    public Failure? Info(byte[][] arguments)
+    {
+        reply.Verbatim(string.Join("\r\n", SectionsOf(arguments).Select(TextOf)));
+        return null;
+    }
+
+    public async Task<Failure?> ConfigAsync(byte[][] arguments)
+    {
+        if (IsRequested("maxmemory", arguments) || IsRequested("maxmemory-policy", arguments))
+        {
+            await ReadTotalsAsync();
+        }
+
+        return Config(arguments);
+    }
+
+    public Failure? Config(byte[][] arguments)
+    {
+        switch (Call.Option(arguments[1]))
+        {
+            case "GET" when arguments.Length > 2:
+                WriteSettings(arguments);
+                return null;
+            case "SET":
+                return "ERR CONFIG SET failed: clients cannot change the settings of this process";
+            default:
+                return Errors.UnknownSubcommand(arguments);
+        }
+    }
+
+    // Each in-sync master has all acknowledged writes on its disk, so there is nothing to wait for. The primary counts
+    // these masters, because this process learns a second later that the secondary is gone.
+    public async Task<Failure?> WaitAsync(byte[][] arguments, bool countsPrimary)
+    {
+        if (!arguments.Skip(1).All(static argument => Numbers.TryParse(argument, out long number) && number >= 0))
+        {
+            return Errors.NoInteger;
+        }
+
+        ListResult page = await _cluster.ListAsync(ListQuery.OfTotals);
+        if (page.Totals is not { } totals)
+        {
+            return Failure.NothingDone(page.Detail);
+        }
+
+        if (countsPrimary)
+        {
+            reply.Array(2);
+            reply.Integer(1);
+        }
+
+        reply.Integer(totals.InSync - 1);
+        return null;
+    }
+
+    private static IEnumerable<string> SectionsOf(byte[][] arguments)
+    {
+        string[] requested = [.. arguments.Skip(1).Select(Call.Option)];
+        bool wantsAll =
+            requested.Length == 0 || requested.Any(static name => name is "ALL" or "DEFAULT" or "EVERYTHING");
+        return Sections.Where(section => wantsAll || requested.Contains(section, StringComparer.OrdinalIgnoreCase));
+    }
+
+    private static bool IsRequested(string setting, byte[][] arguments) =>
+        arguments
+            .Skip(2)
+            .Select(static pattern => Encoding.UTF8.GetBytes(Errors.ToShortText(pattern).ToLowerInvariant()))
+            .Any(pattern => Glob.Matches(pattern, Encoding.ASCII.GetBytes(setting)));
+
+    private async Task ReadTotalsAsync()
+    {
+        if (!_cluster.Store.HasLostPrimary)
+        {
+            ListResult page = await _cluster.ListAsync(ListQuery.OfTotals, maxWait: MaxWait);
+            _totals = page.Totals;
+        }
+    }
+
+    // A line that ends with its colon has an unknown figure.
+    private string TextOf(string section) =>
+        $"# {section}\r\n"
+        + string.Concat(LinesOf(section).Where(static line => line[^1] != ':').Select(static line => line + "\r\n"));
+
+    // Every process reports Redis' role "master", because clients refuse to write to a replica. That role is unrelated
+    // to the masters of the cluster. "loading:1" is Redis' sign that a server cannot serve commands for now.
+    private IEnumerable<string> LinesOf(string section) =>
+        section switch
+        {
+            "Server" =>
+            [
+                $"redis_version:{RedisVersion}\r\nredis_mode:{_mode}\r\nserver_name:diststore\r\narch_bits:64",
+                $"process_id:{Environment.ProcessId}",
+                $"uptime_in_seconds:{(long)Uptime.TotalSeconds}",
+                $"uptime_in_days:{Uptime.Days}",
+            ],
+            "Clients" =>
+            [
+                $"connected_clients:{backend.Sessions.Count}",
+                $"maxclients:{backend.MaxConnections}",
+                $"blocked_clients:{backend.Waiters.Count}",
+            ],
+            "Memory" =>
+            [
+                $"used_memory:{_totals?.LiveBytes}",
+                $"used_memory_human:{_totals?.LiveBytes / (double)(1 << 20):0.00M}",
+                $"used_memory_rss:{Environment.WorkingSet}",
+                $"maxmemory:{_totals?.MaxBytes}",
+                $"maxmemory_policy:{Policy}",
+            ],
+            "Persistence" => [_cluster.Store.HasLostPrimary ? "loading:1" : "loading:0"],
+            "Stats" =>
+            [
+                $"total_connections_received:{backend.LastSessionId}",
+                $"total_commands_processed:{backend.CountCommands?.Invoke()}",
+                $"evicted_keys:{_totals?.EvictedKeys}",
+            ],
+            "Replication" => ["role:master", "connected_slaves:0"],
+            "Cluster" => ["cluster_enabled:0"],
+            _ => Enumerable
+                .Range(0, Databases.Count)
+                .Where(number => _totals?.Counts.KeysOf(number) > 0 && MayCount(number))
+                .Select(number =>
+                    $"db{number}:keys={_totals!.Counts.KeysOf(number)},expires={_totals.Counts.ExpiringOf(number)}"
+                ),
+        };
+
+    // The counts are those of whole databases, so the client's token must allow all keys of the database.
+    private bool MayCount(int number) => new KeyScope(number, client.AllowedKeyPrefix).HasWholeDatabase;
+
+    // These settings of Redis only describe how Diststore behaves.
+    private void WriteSettings(byte[][] arguments)
+    {
+        (string Name, object? Value)[] settings =
+        [
+            ("databases", Databases.Count),
+            ("maxclients", backend.MaxConnections),
+            ("maxmemory", _totals?.MaxBytes),
+            ("maxmemory-policy", Policy),
+            ("proto-max-bulk-len", backend.MaxValueBytes),
+            ("slowlog-log-slower-than", SlowLog.MinTime.TotalMicroseconds),
+            ("slowlog-max-len", SlowLog.MaxEntries),
+            ("timeout", 0),
+            ("save", ""),
+            ("appendonly", "yes"),
+        ];
+        settings = Array.FindAll(settings, setting =>
+            setting.Value is not null && IsRequested(setting.Name, arguments)
+        );
+        reply.Map(settings.Length);
+        foreach ((string name, object? value) in settings)
+        {
+            reply.Bulks(name, $"{value}");
+        }
+    }
+}

@@ -1,0 +1,122 @@
+using Diststore.Redis.Resp;
+
+namespace Diststore.Server.Redis.PubSub;
+
+/// <summary>A message or an invalidation, encoded once for all its receivers.</summary>
+/// <param name="Head">
+/// The number of elements, followed by all elements but the last. The head lacks the leading type marker, which depends
+/// on the receiver's protocol.
+/// </param>
+/// <param name="Tail">The last element: the payload or the keys. Several pushes can share one tail.</param>
+/// <param name="Position">
+/// The total size of all pushes that this process has created, including this one, in bytes. The difference to the
+/// position of the newest push tells how far a client lags behind.
+/// </param>
+internal sealed record Push(byte[] Head, byte[] Tail, long Position);
+
+/// <summary>The pushes that wait for one connection. Thread-safe.</summary>
+/// <param name="id">The id of the connection's session.</param>
+/// <param name="client">The connection.</param>
+internal sealed class Mailbox(int id, ISubscriber client)
+{
+    private const int MaxIdleCapacity = 256; // an empty queue shrinks to this many slots
+
+    private readonly Queue<Push> _pushes = new(); // its lock also guards the fields below
+    private TaskCompletionSource? _arrived; // completed by the next push; null while no caller waits
+    private bool _isClosed;
+
+    public int SessionId => id;
+
+    public ISubscriber Client => client;
+
+    public bool IsEmpty => OldestPosition == long.MaxValue;
+
+    /// <summary>The position of the oldest push; <see cref="long.MaxValue"/> if the mailbox is empty.</summary>
+    public long OldestPosition
+    {
+        get
+        {
+            lock (_pushes)
+            {
+                return _pushes.TryPeek(out Push? push) ? push.Position : long.MaxValue;
+            }
+        }
+    }
+
+    /// <summary>Adds a push. Returns false if the mailbox is closed.</summary>
+    public bool TryAdd(Push push)
+    {
+        lock (_pushes)
+        {
+            if (_isClosed)
+            {
+                return false;
+            }
+
+            _pushes.Enqueue(push);
+            _arrived?.SetResult();
+            _arrived = null;
+            return true;
+        }
+    }
+
+    /// <summary>Waits until the mailbox has a push.</summary>
+    public Task WaitAsync()
+    {
+        lock (_pushes)
+        {
+            if (_pushes.Count > 0)
+            {
+                return Task.CompletedTask;
+            }
+
+            _arrived ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            return _arrived.Task;
+        }
+    }
+
+    /// <summary>
+    /// Moves pushes to the replies until the length of the replies reaches <paramref name="maxBytes"/>. If there is no
+    /// memory for a push, closes the mailbox. Call this method only from the session's own work, because the replies
+    /// are not thread-safe.
+    /// </summary>
+    public void MoveTo(RespWriter replies, int maxBytes)
+    {
+        bool hasMemory = true;
+        lock (_pushes)
+        {
+            while (hasMemory && replies.Length < maxBytes && _pushes.TryDequeue(out Push? push))
+            {
+                hasMemory = client.TryHoldReplies(replies.Length + push.Head.Length + push.Tail.Length);
+                if (hasMemory)
+                {
+                    replies.Push(push.Head, push.Tail);
+                }
+            }
+
+            if (_pushes.Count == 0 && _pushes.Capacity > MaxIdleCapacity)
+            {
+                _pushes.TrimExcess(MaxIdleCapacity);
+            }
+        }
+
+        if (!hasMemory)
+        {
+            Close();
+        }
+    }
+
+    /// <summary>
+    /// Drops all pushes and disconnects the client. Call this method if the client would miss a push.
+    /// </summary>
+    public void Close()
+    {
+        lock (_pushes)
+        {
+            _isClosed = true;
+            _pushes.Clear();
+        }
+
+        client.Disconnect();
+    }
+}

@@ -1,0 +1,86 @@
+using System.Text;
+using Diststore.Redis.Resp;
+
+namespace Diststore.Server.Redis.PubSub;
+
+/// <summary>
+/// Creates the pushes of a process, and limits their memory. Mailboxes share the pushes, so all mailboxes together hold
+/// at most <see cref="MaxLagBytes"/>. A client whose lag exceeds that limit is disconnected. Thread-safe.
+/// </summary>
+internal sealed class PushMessages
+{
+    /// <summary>
+    /// The limit for the lag of a client: the total size of the pushes that the process has created, for any client,
+    /// since the oldest push in that client's mailbox.
+    /// </summary>
+    public const int MaxLagBytes = 16 << 20;
+
+    // Counted for each push, so that MaxLagBytes also limits the number of pushes in a mailbox.
+    private const int OverheadBytes = 256;
+
+    // The mailboxes are checked for their lag each time that _position passes a multiple of this size.
+    private const int CheckEveryBytes = 1 << 20;
+
+    private readonly HashSet<Mailbox> _mailboxes = []; // guarded by a lock on itself
+    private long _position; // the total size of all pushes ever created, in bytes; interlocked
+
+    public void Add(Mailbox mailbox)
+    {
+        lock (_mailboxes)
+        {
+            _mailboxes.Add(mailbox);
+        }
+    }
+
+    public void Remove(Mailbox mailbox)
+    {
+        lock (_mailboxes)
+        {
+            _mailboxes.Remove(mailbox);
+        }
+    }
+
+    /// <summary>Creates a push.</summary>
+    /// <param name="tail">The last element of the push, already encoded in RESP.</param>
+    /// <param name="isTailCounted">
+    /// True if an earlier push shares the tail, so the tail's memory is already counted.
+    /// </param>
+    /// <param name="words">The elements in front of the tail, such as "message" and the channel.</param>
+    public Push Create(byte[] tail, bool isTailCounted, params ReadOnlySpan<string> words)
+    {
+        // The head begins with the number of elements, without a type marker in front. The marker differs between RESP2
+        // and RESP3, so RespWriter.Push adds the marker for each receiver.
+        int elementCount = words.Length + 1; // the words and the tail
+        var head = new RespWriter();
+        head.Raw(Encoding.ASCII.GetBytes($"{elementCount}\r\n"));
+        foreach (string word in words)
+        {
+            head.Latin1BulkOrNull(word);
+        }
+
+        long bytes = OverheadBytes + head.Length + (isTailCounted ? 0 : tail.Length);
+        long position = Interlocked.Add(ref _position, bytes);
+        long previousPosition = position - bytes;
+        bool isCheckDue = position / CheckEveryBytes != previousPosition / CheckEveryBytes;
+        if (isCheckDue)
+        {
+            CloseLaggingMailboxes(position);
+        }
+
+        return new Push(head.Take(), tail, position);
+    }
+
+    private void CloseLaggingMailboxes(long position)
+    {
+        Mailbox[] lagging;
+        lock (_mailboxes)
+        {
+            lagging = [.. _mailboxes.Where(mailbox => mailbox.OldestPosition < position - MaxLagBytes)];
+        }
+
+        foreach (Mailbox mailbox in lagging)
+        {
+            mailbox.Close();
+        }
+    }
+}

@@ -1,0 +1,93 @@
+using System.Collections.Concurrent;
+using Diststore.Contracts;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Replication;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
+using Xunit.Abstractions;
+
+namespace Diststore.Integration.Tests;
+
+/// <summary>Clients of HTTP and of Redis share data through the gateway, so Orleans serializes each request.</summary>
+public sealed class RedisScenarioTests(ITestOutputHelper output)
+{
+    // The types of the commands that have arrived at a node.
+    private readonly ConcurrentBag<Type> _arrived = [];
+
+    [Fact]
+    public async Task Both_protocols_share_the_data_and_each_type_of_command_reaches_the_primary()
+    {
+        var settings = new NodeSettings
+        {
+            Name = "",
+            CommandThread = new CommandThread(TimeProvider.System),
+            NewQueryThread = static () => new CommandThread(TimeProvider.System),
+        };
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 3, settings, silo =>
+            silo.AddIncomingGrainCallFilter(RecordAsync)
+        );
+        await using TestGateway gateway = await TestGateway.StartAsync(nodes);
+        await Eventually.TrueAsync(async () => (await gateway.PostAsync("/", "count", "41")).Status == 200);
+        await nodes.TwoMastersAsync();
+        using Wire redis = await Wire.ConnectAsync(gateway.RedisPort);
+
+        Assert.Equal(":42", await redis.AskAsync("INCR count"));
+        Assert.Equal(new Response(200, "42"), await gateway.GetAsync("/v1/kv/count?consistency=strong"));
+        Assert.Equal(":3000", await redis.AskAsync($"RPUSH jobs {string.Join(' ', Enumerable.Range(0, 3000))}"));
+        Assert.Equal(409, (await gateway.GetAsync("/v1/kv/jobs?consistency=strong")).Status);
+
+        // The gateway uses the nodes in turn, so each node gets a query.
+        for (int i = 0; i < 3; i++)
+        {
+            Assert.Equal("[1500 1501]", await redis.AskAsync("LRANGE jobs 1500 1501"));
+        }
+
+        Assert.Equal(
+            [":3000", "+list", ":2", "[0 [count jobs]]"],
+            await redis.SendAsync("LLEN jobs", "TYPE jobs", "DBSIZE", "SCAN 0")
+        );
+        Assert.Equal("[+PONG :43]", (await redis.SendAsync("MULTI", "PING", "INCR count", "EXEC"))[^1]);
+        Assert.Equal("43", await redis.AskAsync("EVAL return(redis.call('get',KEYS[1])) 1 count"));
+
+        await redis.AskAsync("WATCH count");
+        await gateway.PostAsync("/", "count", "0");
+        Assert.Equal("*-1", (await redis.SendAsync("MULTI", "LINDEX jobs 7", "EXEC"))[^1]);
+
+        Assert.Equal("[jobs 0]", await redis.AskAsync("BLPOP jobs 0"));
+        Assert.Equal(":2999", await redis.AskAsync("LLEN jobs"));
+        await Eventually.TrueAsync(() => _arrived.Contains(typeof(AckPop)));
+
+        // A gateway sends this only if a client is lost before it has its reply.
+        var requeue = new CommandRequest([
+            [UnackedPops.RequeueNow("unknown")],
+        ]);
+        WriteResult requeued = await nodes.Client.GetGrain<INodeGrain>("node-0").WriteAsync(requeue, default);
+        Assert.Equal(WriteOutcome.Done, requeued.Outcome);
+
+        Assert.Equal(204, (await gateway.DeleteAsync("/v1/kv/jobs")).Status);
+        Assert.Equal([":0", "+OK"], await redis.SendAsync("EXISTS jobs", "FLUSHALL"));
+        Assert.Equal(404, (await gateway.GetAsync("/v1/kv/count?consistency=strong")).Status);
+
+        Type[] types = [.. typeof(Command).Assembly.GetTypes(), .. typeof(CommandEngine).Assembly.GetTypes()];
+        Assert.Empty(types.Where(static type => type.IsSubclassOf(typeof(Command))).Except(_arrived));
+    }
+
+    private Task RecordAsync(IIncomingGrainCallContext call)
+    {
+        if (call.Request.GetArgumentCount() > 0 && call.Request.GetArgument(0) is CommandRequest request)
+        {
+            IEnumerable<Command> parts = request
+                .Commands.OfType<ClientCommand>()
+                .SelectMany(static command => command.Parts ?? []);
+            foreach (Command command in request.Commands.Concat(parts))
+            {
+                _arrived.Add(command.GetType());
+            }
+        }
+
+        return call.Invoke();
+    }
+}
