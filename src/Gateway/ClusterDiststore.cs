@@ -7,7 +7,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Nodes;
 using Diststore.Core.Nodes.Reads;
 using Diststore.Core.Nodes.Writes;
 using Diststore.Gateway.Settings;

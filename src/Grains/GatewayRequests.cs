@@ -1,3 +1,4 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
@@ -68,17 +69,28 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         }
     }
 
-    /// <summary>Checks a value and its media type.</summary>
-    /// <exception cref="ArgumentException">The value or the media type is invalid.</exception>
-    public void Check(byte[]? value, string? contentType)
+    /// <summary>
+    /// Returns the refusal of a checked request that is too large for this node, or null. The gateway may have a higher
+    /// limit. An exception would make it avoid this node.
+    /// </summary>
+    public WriteResult? RefusalIfTooLarge(PrimaryRequest request, string node)
     {
-        if (value?.Length > maxValueBytes)
-        {
-            throw new ArgumentException(
-                $"the value has {value.Length} bytes, more than the limit of {maxValueBytes} (MaxValueBytes)"
-            );
-        }
+        bool isTooLarge = request is Transaction transaction
+            ? transaction.Operations.Any(write => write.Value?.Length > maxValueBytes)
+                || transaction.Conditions.Any(condition => condition.Value?.Length > maxValueBytes)
+            : request.SizeBytes > maxValueBytes + MaxCommandBytes;
+        return isTooLarge
+            ? new WriteResult(
+                WriteOutcome.TooLarge,
+                Version: default,
+                node,
+                $"the nodes take values of at most {maxValueBytes} bytes (Limits:MaxValueBytes)"
+            )
+            : null;
+    }
 
+    private static void CheckContentType(string? contentType)
+    {
         bool hasUnprintableCharacter = contentType.AsSpan().ContainsAnyExceptInRange(' ', '~');
         if (contentType?.Length > MaxContentTypeLength || hasUnprintableCharacter)
         {
@@ -121,7 +133,7 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
             : throw new ArgumentException("a command of the query can write");
     }
 
-    private void CheckTransaction(Transaction transaction)
+    private static void CheckTransaction(Transaction transaction)
     {
         CheckCounts(transaction);
         Array.ForEach(transaction.Conditions, CheckCondition);
@@ -166,10 +178,9 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         }
     }
 
-    private void CheckCondition(KeyCondition condition)
+    private static void CheckCondition(KeyCondition condition)
     {
         Check(condition.Key);
-        Check(condition.Value, contentType: null);
         if (condition.Condition is null)
         {
             throw new ArgumentException("a condition is missing");
@@ -178,10 +189,10 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         CheckVersions(condition.Condition);
     }
 
-    private void CheckOperation(Write operation)
+    private static void CheckOperation(Write operation)
     {
         Check(operation.Key);
-        Check(operation.Value, operation.ContentType);
+        CheckContentType(operation.ContentType);
         CheckVersions(operation.Condition);
         if (operation.TimeToLive < TimeSpan.Zero || operation.TimeToLive > Write.MaxTimeToLive)
         {
@@ -211,10 +222,12 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         }
 
         Check([.. request.ListKeys()], Command.MaxKeys);
+        string[] confirmed = request.Confirmed ?? [];
         return request.IdempotencyToken is not { IsShortLived: false }
             && request.ExpectedCost >= TimeSpan.Zero
             && request.ExpectedCost <= MaxExpectedCost
-            && request.SizeBytes <= maxValueBytes + MaxCommandBytes;
+            && confirmed.Length <= Command.MaxKeys
+            && confirmed.All(InternalKeys.IsWellFormedIdempotencyRecord);
     }
 
     private static bool IsValidIdempotencyToken(IdempotencyToken token) =>

@@ -61,7 +61,9 @@ internal sealed class NodeGrain(
 
     public async Task<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken)
     {
-        WriteResult result = await ServingNode().WriteAsync(gatewayRequests.Check(request), cancellationToken);
+        request = gatewayRequests.Check(request);
+        WriteResult result = gatewayRequests.RefusalIfTooLarge(request, node.Name)
+            ?? await ServingNode().WriteAsync(request, cancellationToken);
 
         // Unavailable means that nothing was written. So if this node has begun to stop meanwhile, the gateway can
         // safely try another node.
@@ -73,8 +75,13 @@ internal sealed class NodeGrain(
         return result;
     }
 
-    public Task<QueryResult> QueryAsync(CommandRequest request) =>
-        ServingNode().QueryAsync(gatewayRequests.CheckQuery(request)).AsTask();
+    public async Task<QueryResult> QueryAsync(CommandRequest request)
+    {
+        request = gatewayRequests.CheckQuery(request);
+        return gatewayRequests.RefusalIfTooLarge(request, node.Name) is { } refusal
+            ? new QueryResult(Pipelines: null, refusal.Detail)
+            : await ServingNode().QueryAsync(request);
+    }
 
     public Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request) => node.QueryOnPrimaryAsync(request);
 
@@ -219,12 +226,11 @@ internal sealed class NodeGrain(
 
     public Task<RoleResult> StepDownAsync() => node.StepDownAsync();
 
-    public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType)
+    public async Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType)
     {
         ArgumentNullException.ThrowIfNull(value);
-        GatewayRequests.Check(key);
-        gatewayRequests.Check(value, contentType);
-        return node.PutLocalAsync(key, value, contentType);
+        PrimaryRequest put = gatewayRequests.Check(Transaction.Of(new Write(key, value, contentType)));
+        return gatewayRequests.RefusalIfTooLarge(put, node.Name) ?? await node.PutLocalAsync(key, value, contentType);
     }
 
     public Task<WriteResult> DeleteLocalAsync(string key)

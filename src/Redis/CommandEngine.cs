@@ -31,6 +31,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         {
             ClientCommand client => IsValid(client),
             AckPop ack => IsValidId(ack.Id),
+            ExtendPop extend => IsValidId(extend.Id),
             ResumeTask resume => resume.Kind == TaskKind.RequeuePop && IsValidId(resume.Id),
             _ => command is ImmediateReply { Reply: not null } or DeleteKeys { Keys: not null } or FlushPops,
         };
@@ -46,13 +47,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         try
         {
             ExecuteOrRollBack(command, keys, reply, isQuotaEnforced: true);
-            CommandStatus status = reply.Written.Span switch
-            {
-                [(byte)'-', ..] => CommandStatus.Error,
-                [NothingFound.Marker, ..] when client is not null => CommandStatus.WouldBlock,
-                _ => CommandStatus.Ok,
-            };
-            return new CommandResult(status, reply.Written.ToArray(), keys.HasRemovedElements);
+            return new CommandResult(reply.Outcome, reply.Written.ToArray(), keys.HasRemovedElements);
         }
         catch (TooCostlyException)
         {
@@ -126,9 +121,9 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
     private static bool IsValidId(string? id) => id is not null && KeyRules.FindError(id) is null;
 
     private static bool Grows(Command command) =>
-        command is ClientCommand client && client.Traits.HasFlag(CommandTraits.Grows);
+        command is ClientCommand client && client.Flags.HasFlag(CommandFlags.Grows);
 
-    // The primary chooses a command's thread by its kind and its traits, so these must be those of its row.
+    // The primary chooses a command's thread by its flags, so these must be those of its row.
     private bool IsValid(ClientCommand command)
     {
         if (command is not { Arguments.Length: > 0, Keys: not null } || command.Arguments.Contains(null))
@@ -148,9 +143,8 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
                 && parts.All(IsValidPart);
         }
 
-        return CommandTable.Data.Find(command.Arguments[0]) is { } row
-            && row.Kind == command.Kind
-            && command.Traits.HasFlag(row.Traits)
+        return DataCommands.Table.Find(command.Arguments) is CommandInfo row
+            && command.Flags.HasFlag(row.Flags)
             && row.Takes(command.Arguments.Length)
             && row.Keys.CountIn(command.Arguments) == command.Keys.Length;
 
@@ -179,6 +173,9 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
             case DeleteKeys delete:
                 reply.Integer(delete.Keys.Count(keys.Delete));
                 break;
+            case ExtendPop extend:
+                UnackedPops.Extend(keys, extend.Id);
+                break;
             case AckPop ack:
                 keys.DeleteExisting(UnackedPops.KeyOf(ack.Id));
                 break;
@@ -190,11 +187,11 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
 
     private void ExecuteRow(ClientCommand command, KeySpace keys, RespWriter reply)
     {
-        CommandInfo row = CommandTable.Data.Find(command.Arguments[0])!;
+        var row = (CommandInfo)DataCommands.Table.Find(command.Arguments)!;
         Action<Call> evaluate = row.Evaluate ?? Scripts.Execute;
         int writesBefore = keys.WriteCount;
         evaluate(new Call(row, command, keys, reply, pageBytes, _cursors));
-        if (row.Has(CommandTraits.Removes) && keys.WriteCount > writesBefore)
+        if (row.Has(CommandFlags.Removes) && keys.WriteCount > writesBefore)
         {
             keys.HasRemovedElements = true;
         }
@@ -211,6 +208,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         if (!exec.Keys.Select(keys.VersionOf).SequenceEqual(exec.Versions!))
         {
             reply.NullArray();
+            reply.Outcome = CommandStatus.Aborted;
             return;
         }
 

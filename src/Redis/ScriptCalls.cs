@@ -13,11 +13,11 @@ internal sealed class ScriptCalls(CommandEngine engine, Call script, ScriptFlags
 {
     // The commands that a session evaluates for a client.
     private static readonly CommandTable OwnCommands = new([
-        new("time", 1, CommandKind.Session, static call => call.Reply.Time(call.Keys.Now)),
-        new("ping", -1, CommandKind.Session, Ping),
-        new("echo", 2, CommandKind.Session, Ping),
-        new("wait", 3, CommandKind.Session, static call => call.Reply.Integer(0)), // no disk has the writes yet
-        new("select", 2, CommandKind.Session),
+        new CommandInfo("time", 1, CommandFlags.Read, static call => call.Reply.Time(call.Keys.Now)),
+        new CommandInfo("ping", -1, CommandFlags.Read, Ping),
+        new CommandInfo("echo", 2, CommandFlags.Read, Ping),
+        new CommandInfo("wait", 3, CommandFlags.Read, static call => call.Reply.Integer(0)), // no disk has the writes yet
+        new CommandInfo("select", 2, CommandFlags.Read),
     ]);
 
     // The other commands of sessions. Redis has another error for them than for an unknown name.
@@ -34,22 +34,22 @@ internal sealed class ScriptCalls(CommandEngine engine, Call script, ScriptFlags
     public void Execute(byte[][] arguments, RespWriter reply)
     {
         const string NotAllowed = "ERR This Redis command is not allowed from script";
-        CommandInfo? info = CommandTable.Data.Find(arguments[0]) ?? OwnCommands.Find(arguments[0]);
-        if (info is null)
+        CommandRow? data = DataCommands.Table.Find(arguments);
+        if ((data ?? OwnCommands.Find(arguments)) is not CommandInfo info)
         {
             bool isKnown = RefusedCommands.Contains(Call.Option(arguments[0]));
             throw new CommandException(isKnown ? NotAllowed : "ERR Unknown Redis command called from script");
         }
 
         Call.Require(info.Takes(arguments.Length), "ERR Wrong number of args calling Redis command from script");
-        if (info.Kind == CommandKind.Session)
+        if (data is null)
         {
             Action<Call> evaluate = info.Evaluate ?? Select;
             evaluate(script with { Info = info, Command = new ClientCommand(arguments, Keys: []), Reply = reply });
             return;
         }
 
-        Call.Require(info.Kind != CommandKind.Script && !info.Has(CommandTraits.Watches), NotAllowed);
+        Call.Require(!info.Has(CommandFlags.Script) && info.Name != "watch", NotAllowed);
         Call.Require(!info.MayWrite || !flags.IsReadOnly, "ERR Write commands are not allowed from read-only scripts.");
         Call.RequireNoError(info.FindKeys(arguments, _scope.Database, _scope.AllowedPrefix, out string[] keys));
 

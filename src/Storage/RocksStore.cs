@@ -363,7 +363,9 @@ public sealed partial class RocksStore : IStore
             return new([]);
         }
 
-        return RunScanAsync<IReadOnlyList<EntryHead>>(_listingScans, () => _scanner.ReadExpired(now, limit, kind));
+        // Writes can wait for deferred tasks, so those must not wait for the listings of clients.
+        ReadThreads threads = kind == TaskKind.None ? _listingScans : _replicationScans;
+        return RunScanAsync<IReadOnlyList<EntryHead>>(threads, () => _scanner.ReadExpired(now, limit, kind));
     }
 
     /// <inheritdoc/>

@@ -17,7 +17,8 @@ internal sealed class TombstoneRanges
 
     private readonly Lock _lock = new();
     private readonly SortedSet<Range> _ranges = new(Comparer<Range>.Create(Compare)); // guarded by _lock
-    private readonly Queue<(string Key, long After)> _created = new(); // guarded by _lock
+    private readonly (string Key, long After)[] _created = new (string, long)[MaxCreatedKeys]; // a ring buffer
+    private long _createdCount; // guarded by _lock, as is _created
     private long _forgottenAfter = -1; // of the last key that has left _created; guarded by _lock
 
     /// <summary>Records that the write after a sequence creates a key. Call it before that write.</summary>
@@ -25,12 +26,14 @@ internal sealed class TombstoneRanges
     {
         lock (_lock)
         {
-            if (_created.Count == MaxCreatedKeys)
+            long slot = _createdCount % MaxCreatedKeys;
+            if (_createdCount >= MaxCreatedKeys)
             {
-                _forgottenAfter = _created.Dequeue().After;
+                _forgottenAfter = _created[slot].After;
             }
 
-            _created.Enqueue((key, after));
+            _created[slot] = (key, after);
+            _createdCount++;
             SplitAt(key);
         }
     }
@@ -51,9 +54,15 @@ internal sealed class TombstoneRanges
                 _ranges.Remove(range);
             }
 
-            foreach ((string key, long after) in _created)
+            for (long i = _createdCount - 1; i >= Math.Max(0, _createdCount - MaxCreatedKeys); i--)
             {
-                if (after >= snapshot)
+                (string key, long after) = _created[i % MaxCreatedKeys];
+                if (after < snapshot)
+                {
+                    break;
+                }
+
+                if (Compare(range, new Range(key, key)) == 0)
                 {
                     SplitAt(key);
                 }

@@ -36,8 +36,8 @@ internal static class HttpTargets
     private static readonly HostCheck Hosts = new([ServerOptions.Localhost, "a.example"]);
     private static readonly ServerOptions Options = new() { MaxValueBytes = MaxValueBytes };
 
-    /// <summary>Memory for bodies, more than any input needs.</summary>
-    public static MemoryLimiter Memory { get; } = new(1L << 32, TimeProvider.System);
+    /// <summary>Returns an account with more memory than any input needs.</summary>
+    public static ClientAccount NewAccount() => new(new MemoryBudget(1L << 32, TimeProvider.System), static _ => { });
 
     /// <summary>A request target, with a key in its path and parameters. They survive being written again.</summary>
     public static bool ParseRequestTarget(byte[] input)
@@ -171,9 +171,8 @@ internal static class HttpTargets
     {
         HttpRequest request = new DefaultHttpContext().Request;
         (request.ContentType, request.ContentLength, request.Body) = (contentType, body.Length, new MemoryStream(body));
-        using MemoryLease lease = Memory.OpenForBody(body.Length);
         (PostedForm? form, ApiProblem? error) = PostedForm
-            .ReadAsync(request, Options, lease)
+            .ReadAsync(request, Options, NewAccount())
             .AsTask()
             .GetAwaiter()
             .GetResult();

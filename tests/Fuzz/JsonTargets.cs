@@ -1,7 +1,6 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Http.Requests;
 using Diststore.Server.Http.Responses;
-using Diststore.Server.Limits;
 
 namespace Diststore.Fuzz;
 
@@ -38,8 +37,12 @@ internal static class JsonTargets
 
     private static Transaction? Read(byte[] body)
     {
-        using MemoryLease lease = HttpTargets.Memory.OpenForBody(body.Length);
-        ApiProblem? error = TransactionBody.Read(body, MaxValueBytes, lease, out Transaction? transaction);
+        ApiProblem? error = TransactionBody.Read(
+            body,
+            MaxValueBytes,
+            HttpTargets.NewAccount(),
+            out Transaction? transaction
+        );
         Assert.True(error is null != transaction is null, "a body is either read or refused");
         Assert.InRange(error?.Status ?? 400, 400, 499);
         return transaction;

@@ -1,7 +1,7 @@
+using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
-using Diststore.Redis.Resp;
 using Diststore.Server.Redis;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
@@ -38,8 +38,8 @@ internal static class RedisTargets
     // Scripts are left out, because an endless one would take its whole time limit.
     private static void Evaluate(byte[][] arguments, KeySpace space)
     {
-        CommandInfo? info = CommandTable.Data.Find(arguments[0]);
-        if (info?.Evaluate is null || info.Kind == CommandKind.Script || !info.Takes(arguments.Length))
+        var info = DataCommands.Table.Find(arguments) as CommandInfo;
+        if (info?.Evaluate is null || !info.Takes(arguments.Length))
         {
             return;
         }
@@ -49,7 +49,7 @@ internal static class RedisTargets
         {
             space.BeginCommand(MaxValueBytes);
             byte[] reply = Engine.Execute(info.ToCommand(arguments, keys, protocol: 2), space).Reply!;
-            Assert.False(reply.AsSpan().StartsWith("-ERR internal error"u8), Errors.TextOf(reply));
+            Assert.False(reply.AsSpan().StartsWith("-ERR internal error"u8), Encoding.Latin1.GetString(reply));
         }
     }
 

@@ -47,7 +47,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
             .. Enumerable.Range(0, Transaction.MaxOperations + 1).Select(static i => new Write($"k{i}", [1])),
         ];
         static ClientCommand CommandOf(byte[] name) =>
-            CommandTable.Data.Find(name)!.ToCommand([name, "key"u8.ToArray()], ["key"], protocol: 2);
+            ((CommandInfo)DataCommands.Table.Find(name)!).ToCommand([name, "key"u8.ToArray()], ["key"], protocol: 2);
         ClientCommand get = CommandOf("get"u8.ToArray());
         ClientCommand delete = CommandOf("del"u8.ToArray());
         Task RunAsync(Command command) =>
@@ -91,13 +91,12 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
                 ),
             () => node.WriteAsync(new Transaction([new Write("key", [1]), new Write("key", [2])], [])),
             () => node.WriteAsync(Transaction.Of(new Write("key", [1], "text/plain\r\nx: y"))),
-            () => node.WriteAsync(Transaction.Of(new Write("key", new byte[(4 << 20) + 1]))),
-            () => node.WriteAsync(new Transaction([], [KeyCondition.HasValue("key", new byte[(4 << 20) + 1])])),
+            () => node.WriteAsync(new CommandRequest([], Confirmed: ["key"])),
             () => node.PutLocalAsync("key", null!, null),
             () => node.WriteAsync(Transaction.Of(new Write("key", [1]), new IdempotencyToken("\0r00", new byte[32]))),
             () => RunAsync(new ResumeTask(TaskKind.DropTree, "1")),
             () => RunAsync(new DeleteKeys([InternalKeys.IdempotencyExpiredThrough])),
-            () => RunAsync(get with { Kind = (CommandKind)99 }),
+            () => RunAsync(get with { Flags = default }),
             () =>
                 node.QueryAsync(
                     new CommandRequest([
@@ -107,12 +106,12 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
             () =>
                 node.QueryAsync(
                     new CommandRequest([
-                        [delete with { Kind = get.Kind, Traits = get.Traits }],
+                        [delete with { Flags = get.Flags }],
                     ])
                 ),
             () => RunAsync(get with { Scope = new KeyScope(Database: 0, AllowedPrefix: null!) }),
             () => RunAsync(get with { Parts = [get], Versions = [] }),
-            () => RunAsync(get with { Keys = [], Parts = [get with { Kind = CommandKind.Script }] }),
+            () => RunAsync(get with { Keys = [], Parts = [get with { Flags = get.Flags | CommandFlags.Script }] }),
             () =>
                 node.WriteAsync(
                     new CommandRequest(

@@ -7,6 +7,8 @@ using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Nodes;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Xunit.Abstractions;
@@ -76,5 +78,30 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
             .SiloHost.Services.GetRequiredService<IStore>()
             .State;
         Assert.Equal((0L, 2L), (state.Idempotency.Count, state.ShortIdempotency.Count));
+    }
+
+    // A gateway would avoid a node whose call throws.
+    [Fact]
+    public async Task A_node_with_a_lower_limit_than_the_gateway_refuses_a_value_as_too_large()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 1);
+        await using TestGateway gateway = await TestGateway.StartAsync(nodes);
+        INodeGrain node = nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name);
+        byte[] value = new byte[(4 << 20) + 1];
+
+        Assert.Equal(413, (await gateway.PutAsync("/v1/kv/key", value)).Status);
+        Assert.Equal(201, (await gateway.PutAsync("/v1/kv/key", value[1..])).Status);
+        Assert.Equal(WriteOutcome.TooLarge, (await node.PutLocalAsync("key", value, contentType: null)).Outcome);
+        var comparison = new Transaction([], [KeyCondition.HasValue("key", value)]);
+        Assert.Equal(WriteOutcome.TooLarge, (await node.WriteAsync(comparison)).Outcome);
+
+        byte[][] arguments = ["hmget"u8.ToArray(), "key"u8.ToArray(), .. Enumerable.Repeat(value, 9)];
+        Command[] pipeline =
+        [
+            ((CommandInfo)DataCommands.Table.Find(arguments[0])!).ToCommand(arguments, ["key"], protocol: 2),
+        ];
+        var request = new CommandRequest([pipeline]);
+        Assert.Equal(WriteOutcome.TooLarge, (await node.WriteAsync(request)).Outcome);
+        Assert.Contains("MaxValueBytes", (await node.QueryAsync(request)).Detail, StringComparison.Ordinal);
     }
 }

@@ -60,9 +60,9 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         Assert.Equal(":2999", await redis.AskAsync("LLEN jobs"));
         await Eventually.TrueAsync(() => _arrived.Contains(typeof(AckPop)));
 
-        // A gateway sends this only if a client is lost before it has its reply.
+        // A gateway sends these only if a client is slow, or is lost before it has its reply.
         var requeue = new CommandRequest([
-            [UnackedPops.RequeueNow("unknown")],
+            [new ExtendPop("unknown"), UnackedPops.RequeueNow("unknown")],
         ]);
         WriteResult requeued = await nodes.Client.GetGrain<INodeGrain>("node-0").WriteAsync(requeue, default);
         Assert.Equal(WriteOutcome.Done, requeued.Outcome);

@@ -42,6 +42,7 @@ internal sealed class TestGateway : IAsyncDisposable
             ["Diststore:Cluster:Id"] = nodes.ClusterId,
             ["Diststore:Cluster:Join"] = string.Join(',', nodes.Silos.Select(silo => silo.GatewayAddress.Endpoint)),
             ["Diststore:Copies:MaxBytes"] = "0", // so that every read reaches a node
+            ["Diststore:Limits:MaxValueBytes"] = "8MiB", // more than the nodes take
             ["Diststore:Http:Port"] = $"{ports[0]}",
             ["Diststore:Redis:Port"] = $"{ports[1]}",
             ["Diststore:Redis:AllowFlush"] = "true",
@@ -69,6 +70,12 @@ internal sealed class TestGateway : IAsyncDisposable
     }
 
     public Task<Response> DeleteAsync(string target) => ReadAsync(_http.DeleteAsync(target));
+
+    public async Task<Response> PutAsync(string target, byte[] value)
+    {
+        using var content = new ByteArrayContent(value);
+        return await ReadAsync(_http.PutAsync(target, content));
+    }
 
     /// <summary>Posts a form with a key and a value, as <c>curl -d key=... -d value=...</c> does.</summary>
     public async Task<Response> PostAsync(string target, string key, string value)

@@ -4,7 +4,6 @@ using ArchUnitNET.Domain;
 using ArchUnitNET.Loader;
 using Diststore.Core.Nodes;
 using Diststore.Redis;
-using Diststore.Redis.Types;
 using Diststore.Server.Http;
 using Diststore.Tests.Common;
 
@@ -83,12 +82,12 @@ public sealed partial class LayerTests
         [""],
     ];
 
-    // Folders that are joined by a plus sign may use each other.
     private static readonly string[][] RedisPortLayers =
     [
         ["Cluster"],
         ["PubSub"],
-        ["Sessions+Handlers"],
+        ["Sessions"],
+        ["Handlers"],
         [""],
     ];
 
@@ -148,6 +147,17 @@ public sealed partial class LayerTests
         AssertLayers("Diststore.Server.Redis", RedisPortLayers);
 
     [Fact]
+    public void No_file_of_the_Redis_port_has_more_than_500_lines() =>
+        Assert.DoesNotContain(
+            Directory.GetFiles(
+                Path.Combine(Programs.Root(), "src", "Server", "Redis"),
+                "*.cs",
+                SearchOption.AllDirectories
+            ),
+            static file => File.ReadLines(file).Count() > 500
+        );
+
+    [Fact]
     public void Core_mentions_Redis_only_for_addresses_and_the_names_of_databases()
     {
         IEnumerable<string?> files = CoreLayers
@@ -182,7 +192,7 @@ public sealed partial class LayerTests
         var violations = new SortedSet<string>(StringComparer.Ordinal);
         foreach (IType type in Code.Types)
         {
-            if (PartOf(type) is not { } folder)
+            if (FolderOf(type, root) is not { } folder)
             {
                 continue;
             }
@@ -195,7 +205,7 @@ public sealed partial class LayerTests
 
             foreach (IType used in type.Dependencies.Select(static dependency => dependency.Target))
             {
-                if (PartOf(used) is { } other && other != folder && LayerOf(other) >= LayerOf(folder))
+                if (FolderOf(used, root) is { } other && other != folder && LayerOf(other) >= LayerOf(folder))
                 {
                     violations.Add($"{type.FullName} uses {used.FullName}");
                 }
@@ -203,13 +213,6 @@ public sealed partial class LayerTests
         }
 
         return violations;
-
-        string? PartOf(IType type)
-        {
-            string? folder = FolderOf(type, root);
-            return layers.SelectMany(static layer => layer).FirstOrDefault(part => part.Split('+').Contains(folder))
-                ?? folder;
-        }
 
         int LayerOf(string folder) => Array.FindIndex(layers, layer => layer.Contains(folder));
     }

@@ -1,6 +1,7 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 
 namespace Diststore.Simulation;
 
@@ -134,6 +135,23 @@ public sealed class RelayTests
         _cluster.Network.HealLinks();
         _cluster.RunFor(SettlingTime);
         Assert.Null(cut.Node.NotReadyReason);
+    }
+
+    [Fact]
+    public void A_secondary_that_is_cut_off_says_so_and_does_not_blame_the_cluster()
+    {
+        ElectMasters();
+        SimNode cut = _cluster.Masters[1];
+        _cluster.Network.Separate(cut.Name, SimCluster.RegistryNames);
+        Cut(cut, [.. _cluster.Nodes.Except([cut])]);
+
+        Assert.Equal(WriteOutcome.Replaced, Put(Primary, "key", 2));
+        Availability status = _cluster.Call(cut, static node => node.GetStatusAsync()).Availability;
+        Assert.Equal((RefusalText.Isolated, RefusalText.Isolated), (status.Reason, status.NoFailoverReason));
+        _cluster.Network.HealLinks();
+        _cluster.RunFor(SettlingTime);
+        Assert.Single(_logged, Has("reaches no other node"));
+        Assert.DoesNotContain(_logged, Has("Writes are refused"));
     }
 
     [Fact]

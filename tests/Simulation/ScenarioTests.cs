@@ -38,6 +38,24 @@ public sealed class ScenarioTests
     }
 
     [Fact]
+    public void If_both_masters_step_down_at_once_only_the_one_that_loses_its_role_succeeds()
+    {
+        Put("key", 1);
+        _cluster.RunFor(SettlingTime);
+        (SimNode primary, SimNode secondary) = (_cluster.Masters[0], _cluster.Masters[1]);
+
+        (bool, bool) areDone = Call(primary, async node =>
+        {
+            Task<RoleResult> first = node.StepDownAsync();
+            Task<RoleResult> second = secondary.Node!.StepDownAsync();
+            return ((await first).Outcome == RoleOutcome.Done, (await second).Outcome == RoleOutcome.Done);
+        });
+
+        Assert.Equal((View.Primary.Name != primary.Name, View.RoleOf(secondary.Name) == NodeRole.Copies), areDone);
+        Assert.NotEqual((false, false), areDone);
+    }
+
+    [Fact]
     public void An_unresponsive_node_is_reported_differently_from_an_unknown_one()
     {
         Put("key", 1);

@@ -1,49 +1,58 @@
-using Diststore.Redis.Commands;
-using Diststore.Server.Redis.Cluster;
+using System.Net;
+using Diststore.Server.Redis;
 using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Simulation;
 
 /// <summary>The connection of a session, with all rights and unlimited memory. Its commands do not block.</summary>
-internal class SimClient(CancellationToken disconnected = default) : IClient
+internal class SimClient : IClient
 {
-    public string Address => "";
+    private readonly Dispatcher _dispatcher;
 
-    public string LocalAddress => "";
+    public SimClient(Backend backend, bool readsCopies = false)
+    {
+        var address = new IPEndPoint(IPAddress.Loopback, port: 0);
+        var peer = new Peer(
+            address,
+            address,
+            static () => throw new InvalidOperationException("these clients get no pushes"),
+            Gone.Token
+        );
+        Session = new Session(backend, this, peer, readsCopies);
+        _dispatcher = new Dispatcher(Session);
+    }
 
-    public string UserName => "";
+    /// <summary>Cancelled when the node learns that the client has closed the connection.</summary>
+    public CancellationTokenSource Gone { get; } = new();
 
-    public long ReceivedAt => 0;
+    protected Session Session { get; }
 
-    public Rights Rights => Rights.Admin;
+    /// <summary>Executes commands that have arrived together, and returns their replies.</summary>
+    public async Task<byte[]> DispatchAsync(params IEnumerable<RespRequest> requests)
+    {
+        foreach (RespRequest request in requests)
+        {
+            _dispatcher.Add(request);
+        }
 
-    public string AllowedKeyPrefix => "";
+        while (_dispatcher.HasCommands)
+        {
+            await _dispatcher.ExecuteAsync();
+        }
 
-    public bool RequiresToken => false;
+        Session.HasFailed = false;
+        return Session.Replies.Take();
+    }
 
-    public virtual CancellationToken Disconnected => disconnected;
+    public User Authenticate(string name, string? token) => new(name, Prefix: "", Rights.Admin);
 
-    public bool TryAuthenticate(string name, string token) => true;
-
-    public void LogOut() { }
-
-    public bool TryHoldReplies(int totalBytes) => true;
-
-    public bool TryHoldCommands(int totalBytes) => true;
+    public bool TryHold(int furtherBytes, bool isWriteDone = false) => true;
 
     public bool TryBecomeSubscriber() => true;
 
-    public void OnCommand(CommandInfo info, string[] keys, Failure? failure, bool isForwarded) { }
+    public void Report(QueuedCommand command) { }
 
-    public void OnSetupFailed(string error) => throw new InvalidOperationException(error);
-
-    public virtual Task<bool> WaitWhileBlockedAsync(Task wakeUp) => throw new NotSupportedException();
+    public virtual Task<bool> WaitAsync(Task task) => throw new NotSupportedException();
 
     public virtual Task<bool> ConfirmRepliesAsync() => throw new NotSupportedException();
-
-    public void TakeArrivedCommands() { }
-
-    public void Disconnect() => throw new InvalidOperationException("these clients get no pushes");
-
-    public ValueTask YieldAsync() => default;
 }

@@ -39,7 +39,8 @@ internal sealed class SimRequest(string command)
 /// <param name="pump">The simulation.</param>
 /// <param name="port">The process.</param>
 /// <param name="onPopped">Called when a reply with elements is written, before it is sent.</param>
-internal sealed class SimConnection(Pump pump, SimRedisPort port, Action<SimConnection> onPopped) : SimClient
+internal sealed class SimConnection(Pump pump, SimRedisPort port, Action<SimConnection> onPopped)
+    : SimClient(port.Backend)
 {
     private const int MaxLatencyMicroseconds = 3000;
 
@@ -49,8 +50,6 @@ internal sealed class SimConnection(Pump pump, SimRedisPort port, Action<SimConn
 
     // All bytes take the same time, so they stay in order.
     private readonly TimeSpan _latency = TimeSpan.FromMicroseconds(pump.Random.Next(MaxLatencyMicroseconds));
-    private readonly CancellationTokenSource _disconnected = new();
-    private Session? _session;
     private SimRequest? _request;
     private TaskCompletionSource<bool>? _acknowledgement; // of the reply that is not sent yet
     private long _attemptBegan;
@@ -59,8 +58,6 @@ internal sealed class SimConnection(Pump pump, SimRedisPort port, Action<SimConn
 
     /// <summary>True if the client has left, or has noticed the end of the connection.</summary>
     public bool IsClosed { get; private set; }
-
-    public override CancellationToken Disconnected => _disconnected.Token;
 
     public Task<string[]?> SendAsync(SimRequest request)
     {
@@ -75,18 +72,18 @@ internal sealed class SimConnection(Pump pump, SimRedisPort port, Action<SimConn
     {
         IsClosed = true;
         _request?.Reply.TrySetResult(result: null);
-        pump.Schedule(_latency, () => port.Scheduler.Post(_disconnected.Cancel));
+        pump.Schedule(_latency, () => port.Scheduler.Post(Gone.Cancel));
     }
 
-    public override async Task<bool> WaitWhileBlockedAsync(Task wakeUp)
+    public override async Task<bool> WaitAsync(Task task)
     {
         // Task.WhenAny would use the thread pool here.
         var ended = new TaskCompletionSource();
-        using CancellationTokenRegistration onDisconnected = Disconnected.Register(() => ended.TrySetResult());
-        _ = wakeUp.ContinueWith(_ => ended.TrySetResult(), port.Scheduler);
+        using CancellationTokenRegistration onDisconnected = Gone.Token.Register(() => ended.TrySetResult());
+        _ = task.ContinueWith(_ => ended.TrySetResult(), port.Scheduler);
         await ended.Task;
         _attemptBegan = pump.Now;
-        return !Disconnected.IsCancellationRequested;
+        return !Gone.Token.IsCancellationRequested;
     }
 
     public override Task<bool> ConfirmRepliesAsync()
@@ -111,20 +108,13 @@ internal sealed class SimConnection(Pump pump, SimRedisPort port, Action<SimConn
     private async Task ExecuteAsync(SimRequest request)
     {
         _attemptBegan = pump.Now;
-        _session ??= new Session(port.Backend, this, readsCopies: false);
-        _session.Add(request.Request);
-        while (_session.HasCommands)
-        {
-            await _session.ExecuteAsync();
-        }
-
-        byte[] reply = _session.Replies.Take();
+        byte[] reply = await DispatchAsync(request.Request);
         TaskCompletionSource<bool>? acknowledgement = _acknowledgement;
         _acknowledgement = null;
         pump.Schedule(_latency, () => ReceiveAtClient(request, reply, acknowledgement));
 
         long began = _attemptBegan;
-        await _session.ReceiptSettled;
+        await Session.LastPop;
         if (pump.Now - began > SlowTime.Ticks)
         {
             port.SlowUntil = pump.Now;

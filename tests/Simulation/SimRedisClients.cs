@@ -72,7 +72,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     {
         var clock = new SimClock(pump, (SimScheduler)TaskScheduler.Current, 1, TimeSpan.Zero);
         var backend = new Backend(node, clock, pump.Random, NullLogger.Instance, maxValueBytes);
-        return SendAsync(new Session(backend, new SimClient(), readsCopies: false), commands);
+        return SendAsync(new SimClient(backend), commands);
     }
 
     /// <summary>Splits a command at its spaces.</summary>
@@ -94,28 +94,21 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     private static long NumberOf(string reply) =>
         reply.Length == 0 ? 0 : long.Parse(reply.TrimStart(':'), CultureInfo.InvariantCulture);
 
-    private static async Task<string[]> SendAsync(Session session, params string[] commands)
-    {
-        foreach (string command in commands)
-        {
-            session.Add(RequestOf(command));
-        }
-
-        while (session.HasCommands)
-        {
-            await session.ExecuteAsync();
-        }
-
-        return LinesOf(session.Replies.Take());
-    }
+    private static async Task<string[]> SendAsync(SimClient session, params string[] commands) =>
+        LinesOf(await session.DispatchAsync(commands.Select(RequestOf)));
 
     private Task RunSessionAsync(Backend backend, int number)
     {
         // Some clients close their connection at once. The runs of the others must not be lost or done twice then.
-        var client = new SimClient(new CancellationToken(canceled: pump.Random.Next(5) == 0));
+        bool isGone = pump.Random.Next(5) == 0;
         string key = $"number-{pump.Now / KeyLifetime.Ticks}";
         int kind = pump.Random.Next(10);
-        var session = new Session(backend, client, readsCopies: kind >= 2);
+        var session = new SimClient(backend, readsCopies: kind >= 2);
+        if (isGone)
+        {
+            session.Gone.Cancel();
+        }
+
         return kind switch
         {
             < 2 => ReadAsync(session, key),
@@ -126,7 +119,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         };
     }
 
-    private async Task ReadAsync(Session session, string key)
+    private async Task ReadAsync(SimClient session, string key)
     {
         long began = pump.Now;
         string[] replies = await SendAsync(session, [.. Enumerable.Repeat($"GET {key}", pump.Random.Next(1, 3))]);
@@ -140,7 +133,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         }
     }
 
-    private async Task AddAsync(Session session, string key)
+    private async Task AddAsync(SimClient session, string key)
     {
         (long began, int amount) = (pump.Now, pump.Random.Next(1, MaxAmount));
         string[] replies = await SendAsync(session, $"INCRBY {key} {amount}", $"GET {key}", $"INCR {key}");
@@ -160,19 +153,20 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     }
 
     // Long and short writes have queues of their own at the primary.
-    private async Task ReplaceAsync(Session session, string key)
+    private async Task ReplaceAsync(SimClient session, string key)
     {
         (long began, long value) = (pump.Now, ++_values << 32);
         string[] replies = await SendAsync(
             session,
             $"SET {key} {new string('x', Write.LongWriteBytes + 1)} GET",
+            $"GETDEL {key}", // a long reply, which the sender confirms
             $"SET {key} {value}",
             $"GET {key}"
         );
         if (IsAnswered(replies, key, OperationKind.Put, value, began))
         {
             pump.Require(
-                replies[2] == $"{value}" && !replies[0].StartsWith('x'),
+                replies[^1] == $"{value}" && !replies[0].StartsWith('x'),
                 $"a short SET has overtaken a long one to {key}"
             );
             history.Add(
@@ -190,7 +184,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         }
     }
 
-    private async Task ExpireAsync(Session session, string key)
+    private async Task ExpireAsync(SimClient session, string key)
     {
         string[] replies = await SendAsync(session, $"SET {key} 1", $"EXPIRE {key} 2", $"PTTL {key}");
         pump.Require(
@@ -199,7 +193,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         );
     }
 
-    private async Task WatchAsync(Session session, string key)
+    private async Task WatchAsync(SimClient session, string key)
     {
         (long began, int amount) = (pump.Now, pump.Random.Next(1, MaxAmount));
         _ = await SendAsync(session, $"GET {key}"); // leaves a copy

@@ -182,11 +182,7 @@ internal sealed class LocalCache
 
         if (request is not Transaction transaction)
         {
-            foreach (
-                KeyVersion newest in result.Pipelines!.SelectMany(static pipeline =>
-                    pipeline.Versions.Concat(pipeline.OtherChanges ?? [])
-                )
-            )
+            foreach (KeyVersion newest in result.Pipelines!.SelectMany(static pipeline => pipeline.Versions))
             {
                 OnChanged(new ChangedKey(newest.Key, newest.Version));
             }

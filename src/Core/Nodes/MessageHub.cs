@@ -49,6 +49,7 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
     // arrive after newer ones. Above MaxProcesses publishers, the one that was added first is forgotten.
     private readonly OrderedDictionary<Guid, long> _highestNumberByPublisher = [];
     private long _unconfirmedBytes;
+    private Delivery _lastDelivery = new([]); // links confirm in order, so this one is confirmed last
 
     /// <summary>
     /// Closes all links if this node is not the primary. Another primary may have passed messages on meanwhile.
@@ -63,9 +64,9 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
 
     /// <summary>
     /// Passes on the messages of a committed batch. They cannot be refused any more. So if they have no room, all links
-    /// are closed, which tells the subscribers that they have missed messages.
+    /// are closed, which tells the subscribers that they have missed messages. Returns false if there is no link.
     /// </summary>
-    public void OnCommitted(Message[] messages)
+    public bool OnCommitted(Message[] messages)
     {
         CloseSilentLinks();
         var delivery = new Delivery(messages);
@@ -75,6 +76,7 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         }
 
         PassToLinks(delivery);
+        return _links.Count > 0;
     }
 
     /// <summary>Sends a request of this process to the primary.</summary>
@@ -108,6 +110,9 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
             {
                 case MessageRequestKind.Publish:
                     return await PublishAsync(request);
+                case MessageRequestKind.Drain:
+                    await WaitForLinksAsync(_lastDelivery);
+                    return Done;
                 case MessageRequestKind.Join:
                     return Join();
                 case MessageRequestKind.Poll:
@@ -203,6 +208,12 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
 
         CloseSilentLinks();
         PassToLinks(delivery);
+        await WaitForLinksAsync(delivery);
+        return Done with { Receivers = [.. delivery.Receivers] };
+    }
+
+    private async Task WaitForLinksAsync(Delivery delivery)
+    {
         long began = context.Timestamp;
         while (delivery.UnconfirmedLinks > 0 && context.TimeSince(began) < PublishWait)
         {
@@ -210,11 +221,6 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
             await delivery.Confirmed.WaitAsync(MaxSilence / 5, context.Time, context.Stopping);
             CloseSilentLinks();
         }
-
-        return Done with
-        {
-            Receivers = [.. delivery.Receivers],
-        };
     }
 
     private void PassToLinks(Delivery delivery)
@@ -222,6 +228,7 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         if (delivery.Messages.Length > 0 && _links.Count > 0)
         {
             Link[] links = [.. _links.Values];
+            _lastDelivery = delivery;
             _unconfirmedBytes += delivery.Bytes;
             delivery.UnconfirmedLinks = links.Length;
             foreach (Link link in links)

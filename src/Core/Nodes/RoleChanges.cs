@@ -73,10 +73,16 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
                 return new RoleResult(RoleOutcome.Refused, Name, $"{Name} is not a master");
         }
 
-        bool hasNewView = roleManager.Views.Newest!.Epoch > view!.Epoch;
-        return hasNewView
+        // A new view is not enough, because it may come from the step-down of the other master.
+        NodeRole role = roleManager.Views.Newest!.RoleOf(context.Self);
+        bool isDone = view!.Primary == context.Self ? role != NodeRole.Primary : role == NodeRole.Copies;
+        return isDone
             ? new RoleResult(RoleOutcome.Done, Name)
-            : new RoleResult(RoleOutcome.Unavailable, Name, "the registry did not create a new view; try again");
+            : new RoleResult(
+                RoleOutcome.Unavailable,
+                Name,
+                $"the registry has not taken the role from {Name}; try again"
+            );
     }
 
     /// <summary>

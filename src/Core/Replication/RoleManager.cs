@@ -89,9 +89,10 @@ internal sealed class RoleManager
     public Action? OnDataChanged { get; set; }
 
     /// <summary>
-    /// Called at the primary with the messages that the commands of a committed batch have published.
+    /// Called at the primary with the messages that the commands of a committed batch have published. Returns false if
+    /// no process has subscribers.
     /// </summary>
-    public required Action<Message[]> OnPublished { get; init; }
+    public required Func<Message[], bool> OnPublished { get; init; }
 
     /// <summary>Called after this node has begun to act in a new view.</summary>
     public Action? OnViewEntered { get; set; }

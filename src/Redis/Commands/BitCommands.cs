@@ -1,7 +1,6 @@
 using System.Numerics;
 using Diststore.Redis.Resp;
-using static Diststore.Redis.Commands.CommandKind;
-using static Diststore.Redis.Commands.CommandTraits;
+using static Diststore.Redis.Commands.CommandFlags;
 
 namespace Diststore.Redis.Commands;
 
@@ -16,13 +15,13 @@ internal static class BitCommands
 
     public static readonly CommandInfo[] Rows =
     [
-        new("getbit", 3, Read, GetBit, ReadsValues),
-        new("setbit", 4, Write, SetBit, ReadsValues | Grows),
-        new("bitcount", -2, Read, CountOnes, ReadsValues),
-        new("bitpos", -3, Read, FindBit, ReadsValues),
-        new("bitop", -4, Write, Combine, ReadsValues | Grows | Slow, new KeySpec(First: 2, KeySpec.ToEnd)),
-        new("bitfield", -2, Write, static call => UseFields(call, mayWrite: true), ReadsValues | Grows),
-        new("bitfield_ro", -2, Read, static call => UseFields(call, mayWrite: false), ReadsValues),
+        new("getbit", 3, ReadsValues, GetBit),
+        new("setbit", 4, Write | ReadsValues | Grows, SetBit),
+        new("bitcount", -2, ReadsValues, CountOnes),
+        new("bitpos", -3, ReadsValues, FindBit),
+        new("bitop", -4, Write | ReadsValues | Grows | Slow, Combine, new KeySpec(First: 2, KeySpec.ToEnd)),
+        new("bitfield", -2, Write | ReadsValues | Grows, static call => UseFields(call, mayWrite: true)),
+        new("bitfield_ro", -2, ReadsValues, static call => UseFields(call, mayWrite: false)),
     ];
 
     private static int BitAt(byte[] value, long offset) =>

@@ -96,6 +96,7 @@ internal readonly record struct Call(
         if (Command.AttemptId is not null)
         {
             Reply.Raw(NothingFound.ReplyOf(nextArguments ?? []));
+            Reply.Outcome = CommandStatus.WouldBlock;
         }
 
         return Command.AttemptId is not null;

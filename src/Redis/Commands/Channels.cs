@@ -12,8 +12,8 @@ internal static class Channels
 
     public static readonly CommandInfo[] Rows =
     [
-        new("publish", 3, CommandKind.Publish, Publish, CommandTraits.None, KeySpec.None),
-        new("spublish", 3, CommandKind.Publish, Publish, CommandTraits.Sharded, KeySpec.None),
+        new("publish", 3, CommandFlags.Publish, Publish, KeySpec.None),
+        new("spublish", 3, CommandFlags.Publish, Publish, KeySpec.None),
     ];
 
     // The channels and patterns to which client libraries subscribe at a Sentinel.
@@ -39,8 +39,8 @@ internal static class Channels
     public static bool IsEvent(byte[] name) => Array.Exists(Events, known => Ascii.Equals(name, known));
 
     /// <summary>Returns the message of a PUBLISH or an SPUBLISH.</summary>
-    public static Message MessageOf(CommandInfo info, ClientCommand command) =>
-        new(Channel: command.Arguments[1], Payload: command.Arguments[2], info.Has(CommandTraits.Sharded));
+    public static Message MessageOf(CommandRow row, byte[][] arguments) =>
+        new(Channel: arguments[1], Payload: arguments[2], IsSharded: row.Name == "spublish");
 
     /// <summary>Returns the error if the arguments of a PUBLISH or an SPUBLISH are not allowed, or null.</summary>
     public static string? CheckMessage(string allowedPrefix, byte[][] arguments)
@@ -89,7 +89,7 @@ internal static class Channels
     private static void Publish(Call call)
     {
         Call.RequireNoError(CheckMessage(call.Command.Scope?.AllowedPrefix ?? "", call.Arguments));
-        call.Keys.Publish(MessageOf(call.Info, call.Command));
+        call.Keys.Publish(MessageOf(call.Info, call.Arguments));
         call.Reply.Integer(0);
     }
 }

@@ -5,8 +5,7 @@ namespace Diststore.Redis.Commands;
 /// <summary>A command that a client has sent, or a script has called.</summary>
 /// <param name="Arguments">The name and the arguments.</param>
 /// <param name="Keys">The keys that the command names, as they are stored. Those of EXEC are the watched ones.</param>
-/// <param name="Kind">The kind in its row. EXEC has the kind that its parts need.</param>
-/// <param name="Traits">The traits in its row, and those that follow from its arguments.</param>
+/// <param name="Flags">The flags in its row, and those that follow from its arguments or its parts.</param>
 /// <param name="Protocol">The version of RESP for the reply: 2 or 3.</param>
 /// <param name="Scope">The keys and channels that a script or a scan may use; null for other commands.</param>
 /// <param name="Parts">The commands between MULTI and this EXEC. A part has no parts of its own.</param>
@@ -19,8 +18,7 @@ namespace Diststore.Redis.Commands;
 internal sealed record ClientCommand(
     [property: Id(0)] byte[][] Arguments,
     [property: Id(1)] string[] Keys,
-    [property: Id(2)] CommandKind Kind = CommandKind.Write,
-    [property: Id(3)] CommandTraits Traits = CommandTraits.None,
+    [property: Id(3)] CommandFlags Flags = CommandFlags.Write,
     [property: Id(4)] int Protocol = 2,
     [property: Id(5)] KeyScope? Scope = null,
     [property: Id(6)] Command[]? Parts = null,
@@ -41,7 +39,7 @@ internal sealed record ClientCommand(
                 return [.. Parts.SelectMany(static part => part.ValueKeys)];
             }
 
-            return Traits.HasFlag(CommandTraits.ReadsValues) ? Keys : [];
+            return Flags.HasFlag(CommandFlags.ReadsValues) ? Keys : [];
         }
     }
 
@@ -49,16 +47,16 @@ internal sealed record ClientCommand(
     {
         get
         {
-            if (Kind == CommandKind.Script)
+            if (Flags.HasFlag(CommandFlags.Script))
             {
                 return CommandWork.Script;
             }
 
-            return Traits.HasFlag(CommandTraits.Slow) ? CommandWork.Heavy : CommandWork.Light;
+            return Flags.HasFlag(CommandFlags.Slow) ? CommandWork.Heavy : CommandWork.Light;
         }
     }
 
-    public override bool IsQuery => Kind is CommandKind.Read or CommandKind.ReadAtPrimary;
+    public override bool IsQuery => !Flags.HasFlag(CommandFlags.Write);
 
     public override int SizeBytes
     {

@@ -14,7 +14,7 @@ internal static class CollectionCommands
     public delegate void Popper(Call call, Collection collection, Side side, long count);
 
     /// <summary>Returns the row of LLEN, HLEN, SCARD, ZCARD or XLEN.</summary>
-    public static CommandInfo CountRow(string name) => new(name, 2, CommandKind.Read, Count, CommandTraits.HeaderOnly);
+    public static CommandInfo CountRow(string name) => new(name, 2, CommandFlags.HeaderOnly, Count);
 
     /// <summary>Opens the first key, which is a hash or a set.</summary>
     public static FieldTable OpenFields(Call call) => new(call.Open());
@@ -102,7 +102,7 @@ internal static class CollectionCommands
     /// <summary>Returns the row of BLPOP, BZPOPMIN or one of their relatives.</summary>
     public static CommandInfo BlockingPopRow(string name, Side side, string line, Popper popOne)
     {
-        var row = new CommandInfo(name, -3, CommandKind.Write, Evaluate, CommandTraits.Removes, KeySpec.AllButLast);
+        var row = new CommandInfo(name, -3, CommandFlags.Write | CommandFlags.Removes, Evaluate, KeySpec.AllButLast);
         return BlockSpec.WithTimeout(row, line, timeoutAt: ^1);
 
         // The reply has the key, the element, and its score if it has one.

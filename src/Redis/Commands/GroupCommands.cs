@@ -1,6 +1,6 @@
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
-using static Diststore.Redis.Commands.CommandKind;
+using static Diststore.Redis.Commands.CommandFlags;
 
 namespace Diststore.Redis.Commands;
 

@@ -3,8 +3,7 @@ using System.Text;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
 using static Diststore.Redis.Commands.CollectionCommands;
-using static Diststore.Redis.Commands.CommandKind;
-using static Diststore.Redis.Commands.CommandTraits;
+using static Diststore.Redis.Commands.CommandFlags;
 
 namespace Diststore.Redis.Commands;
 
@@ -13,12 +12,12 @@ internal static class HashCommands
 {
     public static readonly CommandInfo[] Rows =
     [
-        new("hset", -4, Write, static call => call.Reply.Integer(SetFields(call)), Grows),
-        new("hmset", -4, Write, SetAndConfirm, Grows),
-        new("hsetnx", 4, Write, SetIfAbsent, Grows),
-        new("hincrby", 4, Write, Increment, Grows),
-        new("hincrbyfloat", 4, Write, IncrementFloat, Grows),
-        new("hdel", -3, Write, RemoveFields, Removes),
+        new("hset", -4, Write | Grows, static call => call.Reply.Integer(SetFields(call))),
+        new("hmset", -4, Write | Grows, SetAndConfirm),
+        new("hsetnx", 4, Write | Grows, SetIfAbsent),
+        new("hincrby", 4, Write | Grows, Increment),
+        new("hincrbyfloat", 4, Write | Grows, IncrementFloat),
+        new("hdel", -3, Write | Removes, RemoveFields),
         new("hget", 3, Read, static call => WriteValue(call, OpenFields(call), call[2])),
         new("hmget", -3, Read, GetMany),
         new("hexists", 3, Read, HasField),

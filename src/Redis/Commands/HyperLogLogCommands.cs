@@ -1,5 +1,4 @@
-using static Diststore.Redis.Commands.CommandKind;
-using static Diststore.Redis.Commands.CommandTraits;
+using static Diststore.Redis.Commands.CommandFlags;
 
 namespace Diststore.Redis.Commands;
 
@@ -8,16 +7,15 @@ internal static class HyperLogLogCommands
 {
     public static readonly CommandInfo[] Rows =
     [
-        new("pfadd", -2, Write, Add, ReadsValues | Slow | Grows),
+        new("pfadd", -2, Write | ReadsValues | Slow | Grows, Add),
         new(
             "pfcount",
             -2,
-            Read,
-            static call => call.Reply.Integer(UnionOf(call).Estimate()),
             ReadsValues | Slow,
+            static call => call.Reply.Integer(UnionOf(call).Estimate()),
             KeySpec.All
         ),
-        new("pfmerge", -2, Write, Merge, ReadsValues | Slow | Grows, KeySpec.All),
+        new("pfmerge", -2, Write | ReadsValues | Slow | Grows, Merge, KeySpec.All),
     ];
 
     private static void Add(Call call)

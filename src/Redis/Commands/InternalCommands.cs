@@ -30,6 +30,12 @@ internal sealed record AckPop([property: Id(0)] string Id) : Command
 }
 
 /// <summary>
+/// Begins the lifetime of one of the <see cref="UnackedPops"/> again, because its reply is still on its way.
+/// </summary>
+[GenerateSerializer, Immutable, Alias("redis.extendpop")]
+internal sealed record ExtendPop([property: Id(0)] string Id) : Command;
+
+/// <summary>
 /// Deletes the next <see cref="UnackedPops"/> whose ids and keys have these prefixes. The reply is
 /// <paramref name="After"/> for the next step in UTF-8; empty at the end.
 /// </summary>

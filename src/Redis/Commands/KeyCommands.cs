@@ -2,8 +2,7 @@ using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
-using static Diststore.Redis.Commands.CommandKind;
-using static Diststore.Redis.Commands.CommandTraits;
+using static Diststore.Redis.Commands.CommandFlags;
 
 namespace Diststore.Redis.Commands;
 
@@ -13,33 +12,35 @@ namespace Diststore.Redis.Commands;
 /// </summary>
 internal static class KeyCommands
 {
-    private const CommandKind Write = CommandKind.Write;
+    private const CommandFlags Write = CommandFlags.Write;
     private const string SameKey = "ERR source and destination objects are the same";
     private const int DefaultSamples = 5;
 
     public static readonly CommandInfo[] Rows =
     [
-        new("exists", -2, Read, CountExisting, KeySpec: KeySpec.All),
-        new("touch", -2, Read, CountExisting, KeySpec: KeySpec.All),
+        new("exists", -2, Read, CountExisting, KeySpec.All),
+        new("touch", -2, Read, CountExisting, KeySpec.All),
         new("type", 2, Read, TypeOf),
-        new("object", 3, Read, DescribeObject, KeySpec: new KeySpec(First: 2, Count: 1)),
-        new("memory", -3, Read, MeasureUsage, Pages, new KeySpec(First: 2, Count: 1)),
+        .. "encoding refcount idletime freq"
+            .Split(' ')
+            .Select(static name => new CommandInfo($"object|{name}", 3, Read, DescribeObject, KeySpec.Second)),
+        new("memory|usage", -3, Pages, MeasureUsage, KeySpec.Second),
         // The result of the pipeline has the version of each key that was read.
-        new("watch", -2, ReadAtPrimary, Watch, Watches, KeySpec.All),
-        new("del", -2, Write, Delete, Removes, KeySpec.All),
-        new("unlink", -2, Write, Delete, Removes, KeySpec.All),
-        new("rename", 3, Write, Rename, ReadsValues, KeySpec.Two),
-        new("renamenx", 3, Write, RenameIfAbsent, ReadsValues, KeySpec.Two),
-        new("move", 3, Write, MoveToDatabase, ReadsValues, new KeySpec(First: 1, Count: 2, Step: 0))
+        new("watch", -2, ReadAtPrimary, Watch, KeySpec.All),
+        new("del", -2, Write | Removes, Delete, KeySpec.All),
+        new("unlink", -2, Write | Removes, Delete, KeySpec.All),
+        new("rename", 3, Write | ReadsValues, Rename, KeySpec.Two),
+        new("renamenx", 3, Write | ReadsValues, RenameIfAbsent, KeySpec.Two),
+        new("move", 3, Write | ReadsValues, MoveToDatabase, new KeySpec(First: 1, Count: 2, Step: 0))
         {
             SecondKeyDatabase = static arguments => DatabaseOrNull(arguments[2]),
         },
-        new("copy", -3, Write, Copy, Pages | Grows, KeySpec.Two) { SecondKeyDatabase = DatabaseOfCopy },
-        new("expire", -3, Write, static call => Expire(call, TimeUnit.Seconds), ReadsValues),
-        new("pexpire", -3, Write, static call => Expire(call, TimeUnit.Milliseconds), ReadsValues),
-        new("expireat", -3, Write, static call => Expire(call, TimeUnit.UnixSeconds), ReadsValues),
-        new("pexpireat", -3, Write, static call => Expire(call, TimeUnit.UnixMilliseconds), ReadsValues),
-        new("persist", 2, Write, static call => call.Reply.Integer(Persist(call)), ReadsValues),
+        new("copy", -3, Write | Pages | Grows, Copy, KeySpec.Two) { SecondKeyDatabase = DatabaseOfCopy },
+        new("expire", -3, Write | ReadsValues, static call => Expire(call, TimeUnit.Seconds)),
+        new("pexpire", -3, Write | ReadsValues, static call => Expire(call, TimeUnit.Milliseconds)),
+        new("expireat", -3, Write | ReadsValues, static call => Expire(call, TimeUnit.UnixSeconds)),
+        new("pexpireat", -3, Write | ReadsValues, static call => Expire(call, TimeUnit.UnixMilliseconds)),
+        new("persist", 2, Write | ReadsValues, static call => call.Reply.Integer(Persist(call))),
         new("ttl", 2, ReadAtPrimary, static call => GetExpiry(call, TimeUnit.Seconds)),
         new("pttl", 2, ReadAtPrimary, static call => GetExpiry(call, TimeUnit.Milliseconds)),
         new("expiretime", 2, ReadAtPrimary, static call => GetExpiry(call, TimeUnit.UnixSeconds)),
@@ -90,10 +91,6 @@ internal static class KeyCommands
     private static void DescribeObject(Call call)
     {
         string subcommand = call.OptionAt(1);
-        if (subcommand is not ("ENCODING" or "REFCOUNT" or "IDLETIME" or "FREQ"))
-        {
-            throw new CommandException(Errors.UnknownSubcommand(call.Arguments));
-        }
 
         if (call.FindKey() is not { } head)
         {
@@ -125,7 +122,6 @@ internal static class KeyCommands
     // MEMORY USAGE key [SAMPLES count]
     private static void MeasureUsage(Call call)
     {
-        Call.Require(call.OptionAt(1) == "USAGE", Errors.UnknownSubcommand(call.Arguments));
         Call.RequireSyntax(call.Count == 3 || (call.Count == 5 && call.OptionAt(3) == "SAMPLES"));
         long samples = call.Count == 3 ? DefaultSamples : call.IntegerAt(4, min: 0);
         if (call.FindKey() is not { } head)

@@ -16,6 +16,8 @@ internal sealed record KeySpec(int First, int Count, int Step = 1, int CountAt =
 
     public static KeySpec One { get; } = new(First: 1, Count: 1);
 
+    public static KeySpec Second { get; } = new(First: 2, Count: 1);
+
     public static KeySpec Two { get; } = new(First: 1, Count: 2);
 
     public static KeySpec All { get; } = new(First: 1, ToEnd);

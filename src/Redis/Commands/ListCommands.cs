@@ -1,8 +1,7 @@
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
 using static Diststore.Redis.Commands.CollectionCommands;
-using static Diststore.Redis.Commands.CommandKind;
-using static Diststore.Redis.Commands.CommandTraits;
+using static Diststore.Redis.Commands.CommandFlags;
 
 namespace Diststore.Redis.Commands;
 
@@ -13,19 +12,19 @@ internal static class ListCommands
 
     public static readonly CommandInfo[] Rows =
     [
-        new("lpush", -3, Write, static call => Push(call, Side.Left), Grows),
-        new("rpush", -3, Write, static call => Push(call, Side.Right), Grows),
-        new("lpushx", -3, Write, static call => Push(call, Side.Left, mustExist: true), Grows),
-        new("rpushx", -3, Write, static call => Push(call, Side.Right, mustExist: true), Grows),
-        new("lpop", -2, Write, static call => Pop(call, Side.Left), Removes),
-        new("rpop", -2, Write, static call => Pop(call, Side.Right), Removes),
-        new("lmpop", -4, Write, PopFromFirstList, Removes, KeySpec.CountedAt(1)),
-        new("lmove", 5, Write, MoveBetweenSides, Removes, KeySpec.Two),
-        new("rpoplpush", 3, Write, MoveRightToLeft, Removes, KeySpec.Two),
+        new("lpush", -3, Write | Grows, static call => Push(call, Side.Left)),
+        new("rpush", -3, Write | Grows, static call => Push(call, Side.Right)),
+        new("lpushx", -3, Write | Grows, static call => Push(call, Side.Left, mustExist: true)),
+        new("rpushx", -3, Write | Grows, static call => Push(call, Side.Right, mustExist: true)),
+        new("lpop", -2, Write | Removes, static call => Pop(call, Side.Left)),
+        new("rpop", -2, Write | Removes, static call => Pop(call, Side.Right)),
+        new("lmpop", -4, Write | Removes, PopFromFirstList, KeySpec.CountedAt(1)),
+        new("lmove", 5, Write | Removes, MoveBetweenSides, KeySpec.Two),
+        new("rpoplpush", 3, Write | Removes, MoveRightToLeft, KeySpec.Two),
         BlockingPopRow("blpop", Side.Left, Line, PopOne),
         BlockingPopRow("brpop", Side.Right, Line, PopOne),
         BlockSpec.WithTimeout(
-            new("blmpop", -5, Write, PopFromFirstList, Removes, KeySpec.CountedAt(2)),
+            new("blmpop", -5, Write | Removes, PopFromFirstList, KeySpec.CountedAt(2)),
             Line,
             timeoutAt: 1
         ),
@@ -35,10 +34,10 @@ internal static class ListCommands
         new("lindex", 3, Read, Get),
         new("lrange", 4, Read, GetRange),
         new("lpos", -3, Read, FindPositions),
-        new("lset", 4, Write, Set, Grows),
-        new("linsert", 5, Write, Insert, Grows),
-        new("ltrim", 4, Write, Trim, Removes),
-        new("lrem", 4, Write, Remove, Removes),
+        new("lset", 4, Write | Grows, Set),
+        new("linsert", 5, Write | Grows, Insert),
+        new("ltrim", 4, Write | Removes, Trim),
+        new("lrem", 4, Write | Removes, Remove),
     ];
 
     public static void Add(PageTree items, Side side, Item item) =>
@@ -50,7 +49,7 @@ internal static class ListCommands
 
     // The element stays in the second list, so it needs no receipt.
     private static CommandInfo BlockingMoveRow(string name, int arity, Action<Call> move) =>
-        BlockSpec.WithTimeout(new(name, arity, Write, move, Removes, KeySpec.Two), Line, timeoutAt: ^1, isMove: true);
+        BlockSpec.WithTimeout(new(name, arity, Write | Removes, move, KeySpec.Two), Line, timeoutAt: ^1, isMove: true);
 
     private static void Push(Call call, Side side, bool mustExist = false)
     {

@@ -3,18 +3,16 @@ using Diststore.Redis.Types;
 namespace Diststore.Redis.Commands;
 
 /// <summary>
-/// The reply of the primary to an attempt that has found nothing. No reply of RESP begins like it, and no client gets
+/// The reply of the primary to an attempt that has found nothing. No client gets
 /// it.
 /// </summary>
 internal static class NothingFound
 {
-    public const byte Marker = 0;
-
     /// <summary>Returns the reply, with the arguments for the next attempts; none to keep the arguments.</summary>
     public static byte[] ReplyOf(byte[][] nextArguments)
     {
         var writer = new PageWriter();
-        writer.Number(Marker);
+
         Array.ForEach(nextArguments, argument => writer.Bytes(argument));
         return writer.Finish();
     }
@@ -23,7 +21,7 @@ internal static class NothingFound
     public static byte[][] Read(byte[] reply)
     {
         var reader = new PageReader(reply);
-        reader.Number();
+
         List<byte[]> arguments = [];
         while (!reader.IsAtEnd)
         {

@@ -24,7 +24,7 @@ internal static class ScanCommands
     ];
 
     private static CommandInfo Row(string name, int arity, Action<Call> evaluate) =>
-        new(name, arity, CommandKind.ReadAtPrimary, evaluate, CommandTraits.Slow | CommandTraits.Scans, KeySpec.None);
+        new(name, arity, CommandFlags.ReadAtPrimary | CommandFlags.Slow | CommandFlags.Scans, evaluate, KeySpec.None);
 
     private static void Scan(Call call)
     {

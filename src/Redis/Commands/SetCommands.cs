@@ -1,7 +1,6 @@
 using Diststore.Redis.Types;
 using static Diststore.Redis.Commands.CollectionCommands;
-using static Diststore.Redis.Commands.CommandKind;
-using static Diststore.Redis.Commands.CommandTraits;
+using static Diststore.Redis.Commands.CommandFlags;
 
 namespace Diststore.Redis.Commands;
 
@@ -13,10 +12,10 @@ internal static class SetCommands
 
     public static readonly CommandInfo[] Rows =
     [
-        new("sadd", -3, Write, Add, Grows),
-        new("srem", -3, Write, RemoveFields, Removes),
-        new("spop", -2, Write, Pop, Removes),
-        new("smove", 4, Write, Move, KeySpec: KeySpec.Two),
+        new("sadd", -3, Write | Grows, Add),
+        new("srem", -3, Write | Removes, RemoveFields),
+        new("spop", -2, Write | Removes, Pop),
+        new("smove", 4, Write, Move, KeySpec.Two),
         CountRow("scard"),
         new("sismember", 3, Read, HasField),
         new("smismember", -3, Read, ContainsEach),
@@ -26,13 +25,13 @@ internal static class SetCommands
         .. RowsOf("sunion", SetOperation.Union),
         .. RowsOf("sinter", SetOperation.Intersection),
         .. RowsOf("sdiff", SetOperation.Difference),
-        new("sintercard", -3, Read, CountIntersection, KeySpec: KeySpec.CountedAt(1)),
+        new("sintercard", -3, Read, CountIntersection, KeySpec.CountedAt(1)),
     ];
 
     private static CommandInfo[] RowsOf(string name, SetOperation operation) =>
         [
-            new(name, -2, Read, call => Combine(call, operation), KeySpec: KeySpec.All),
-            new(name + "store", -3, Write, call => Combine(call, operation), Grows, KeySpec.All),
+            new(name, -2, Read, call => Combine(call, operation), KeySpec.All),
+            new(name + "store", -3, Write | Grows, call => Combine(call, operation), KeySpec.All),
         ];
 
     private static void Add(Call call)

@@ -1,8 +1,7 @@
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
 using static Diststore.Redis.Commands.CollectionCommands;
-using static Diststore.Redis.Commands.CommandKind;
-using static Diststore.Redis.Commands.CommandTraits;
+using static Diststore.Redis.Commands.CommandFlags;
 
 namespace Diststore.Redis.Commands;
 
@@ -13,16 +12,16 @@ internal static class SortedSetCommands
 
     public static readonly CommandInfo[] Rows =
     [
-        new("zadd", -4, Write, static call => Add(call, AddOptions.None), Grows),
-        new("zincrby", 4, Write, static call => Add(call, AddOptions.Increments), Grows),
-        new("zrem", -3, Write, Remove, Removes),
-        new("zpopmin", -2, Write, static call => Pop(call, Side.Left), Removes),
-        new("zpopmax", -2, Write, static call => Pop(call, Side.Right), Removes),
-        new("zmpop", -4, Write, PopFromFirstSet, Removes, KeySpec.CountedAt(1)),
+        new("zadd", -4, Write | Grows, static call => Add(call, AddOptions.None)),
+        new("zincrby", 4, Write | Grows, static call => Add(call, AddOptions.Increments)),
+        new("zrem", -3, Write | Removes, Remove),
+        new("zpopmin", -2, Write | Removes, static call => Pop(call, Side.Left)),
+        new("zpopmax", -2, Write | Removes, static call => Pop(call, Side.Right)),
+        new("zmpop", -4, Write | Removes, PopFromFirstSet, KeySpec.CountedAt(1)),
         BlockingPopRow("bzpopmin", Side.Left, Line, PopOne),
         BlockingPopRow("bzpopmax", Side.Right, Line, PopOne),
         BlockSpec.WithTimeout(
-            new("bzmpop", -5, Write, PopFromFirstSet, Removes, KeySpec.CountedAt(2)),
+            new("bzmpop", -5, Write | Removes, PopFromFirstSet, KeySpec.CountedAt(2)),
             Line,
             timeoutAt: 1
         ),
@@ -37,7 +36,7 @@ internal static class SortedSetCommands
         .. RowsOf("zunion", SetOperation.Union),
         .. RowsOf("zinter", SetOperation.Intersection),
         .. RowsOf("zdiff", SetOperation.Difference),
-        new("zintercard", -3, Read, CountIntersection, KeySpec: KeySpec.CountedAt(1)),
+        new("zintercard", -3, Read, CountIntersection, KeySpec.CountedAt(1)),
     ];
 
     [Flags]
@@ -67,8 +66,8 @@ internal static class SortedSetCommands
         var targetAndInputs = new KeySpec(First: 1, Count: 1, CountAt: 2);
         return
         [
-            new(name, -3, Read, call => Combine(call, operation), KeySpec: KeySpec.CountedAt(1)),
-            new(name + "store", -4, Write, call => Combine(call, operation), Grows, targetAndInputs),
+            new(name, -3, Read, call => Combine(call, operation), KeySpec.CountedAt(1)),
+            new(name + "store", -4, Write | Grows, call => Combine(call, operation), targetAndInputs),
         ];
     }
 

@@ -1,8 +1,7 @@
 using System.Globalization;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
-using static Diststore.Redis.Commands.CommandKind;
-using static Diststore.Redis.Commands.CommandTraits;
+using static Diststore.Redis.Commands.CommandFlags;
 
 namespace Diststore.Redis.Commands;
 
@@ -15,7 +14,7 @@ internal static class SortedSetRanges
     public static readonly CommandInfo[] Rows =
     [
         new("zrange", -4, Read, static call => Get(call)),
-        new("zrangestore", -5, Write, static call => Get(call), Grows, KeySpec.Two),
+        new("zrangestore", -5, Write | Grows, static call => Get(call), KeySpec.Two),
         new("zrevrange", -4, Read, static call => Get(call, By.Rank, Side.Right)),
         new("zrangebyscore", -4, Read, static call => Get(call, By.Score, Side.Left)),
         new("zrevrangebyscore", -4, Read, static call => Get(call, By.Score, Side.Right)),
@@ -23,9 +22,9 @@ internal static class SortedSetRanges
         new("zrevrangebylex", -4, Read, static call => Get(call, By.Name, Side.Right)),
         new("zcount", 4, Read, static call => Count(call, By.Score)),
         new("zlexcount", 4, Read, static call => Count(call, By.Name)),
-        new("zremrangebyrank", 4, Write, static call => Remove(call, By.Rank), Removes),
-        new("zremrangebyscore", 4, Write, static call => Remove(call, By.Score), Removes),
-        new("zremrangebylex", 4, Write, static call => Remove(call, By.Name), Removes),
+        new("zremrangebyrank", 4, Write | Removes, static call => Remove(call, By.Rank)),
+        new("zremrangebyscore", 4, Write | Removes, static call => Remove(call, By.Score)),
+        new("zremrangebylex", 4, Write | Removes, static call => Remove(call, By.Name)),
     ];
 
     // Returns the number of members to the left of a bound.

@@ -1,7 +1,6 @@
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
-using static Diststore.Redis.Commands.CommandKind;
-using static Diststore.Redis.Commands.CommandTraits;
+using static Diststore.Redis.Commands.CommandFlags;
 
 namespace Diststore.Redis.Commands;
 
@@ -12,42 +11,33 @@ internal static class StreamCommands
     // refused either, because workers send it when they start.
     public static readonly CommandInfo[] Rows =
     [
-        new("xadd", -5, Write, Add, Grows),
+        new("xadd", -5, Write | Grows, Add),
         CollectionCommands.CountRow("xlen"),
         new("xrange", -4, Read, static call => GetRange(call, startAt: 2, endAt: 3)),
         new("xrevrange", -4, Read, static call => GetRange(call, startAt: 3, endAt: 2)),
-        new("xdel", -3, Write, Delete, Removes),
-        new("xtrim", -4, Write, Trim, Removes),
-        new("xsetid", -3, Write, SetLastId, Grows),
-        new("xread", -4, Read, StreamReads.Read, KeySpec: StreamReads.Keys) { BlocksWith = StreamReads.BlockOf },
-        new("xreadgroup", -7, Write, StreamReads.ReadGroup, Removes, StreamReads.Keys)
+        new("xdel", -3, Write | Removes, Delete),
+        new("xtrim", -4, Write | Removes, Trim),
+        new("xsetid", -3, Write | Grows, SetLastId),
+        new("xread", -4, Read, StreamReads.Read, StreamReads.Keys) { BlocksWith = StreamReads.BlockOf },
+        new("xreadgroup", -7, Write | Removes, StreamReads.ReadGroup, StreamReads.Keys)
         {
             BlocksWith = StreamReads.BlockOf,
         },
-        new("xack", -4, Write, GroupCommands.Acknowledge, Removes),
+        new("xack", -4, Write | Removes, GroupCommands.Acknowledge),
         new("xpending", -3, ReadAtPrimary, StreamInfo.Pending),
-        new("xclaim", -6, Write, StreamClaim.ClaimIds, Removes),
-        new("xautoclaim", -6, Write, StreamClaim.ClaimRange, Removes),
-        WithSubcommands("xgroup", Write, GroupCommands.Subcommands),
-        WithSubcommands("xinfo", ReadAtPrimary, StreamInfo.Subcommands),
+        new("xclaim", -6, Write | Removes, StreamClaim.ClaimIds),
+        new("xautoclaim", -6, Write | Removes, StreamClaim.ClaimRange),
+        .. WithSubcommands("xgroup", GroupCommands.Subcommands),
+        .. WithSubcommands("xinfo", StreamInfo.Subcommands),
     ];
 
     // Each subcommand but HELP has a key behind its name.
-    private static CommandInfo WithSubcommands(string name, CommandKind kind, CommandInfo[] subcommands)
+    private static IEnumerable<CommandInfo> WithSubcommands(string name, CommandInfo[] subcommands)
     {
         string help = $"The subcommands are: {string.Join(", ", subcommands.Select(static row => row.Name))}";
-        CommandInfo[] all = [.. subcommands, new("help", 2, kind, call => WriteHelp(call.Reply, help))];
-        KeySpec keys = KeySpec.FoundBy(static arguments => new KeySpec(First: 2, arguments.Length > 2 ? 1 : 0));
-        return new CommandInfo(name, -2, kind, Evaluate, KeySpec: keys);
-
-        void Evaluate(Call call)
-        {
-            string wanted = call.TextAt(1);
-            CommandInfo subcommand = Array.Find(all, row => row.Name.Equals(wanted, StringComparison.OrdinalIgnoreCase))
-                ?? throw new CommandException(Errors.UnknownSubcommand(call.Arguments));
-            Call.Require(subcommand.Takes(call.Count), Errors.Arity($"{name}|{subcommand.Name}"));
-            subcommand.Evaluate!(call);
-        }
+        return subcommands
+            .Select(row => row with { Name = $"{name}|{row.Name}", Keys = KeySpec.Second })
+            .Append(new($"{name}|help", 2, Read, call => WriteHelp(call.Reply, help), KeySpec.None));
     }
 
     private static void WriteHelp(RespWriter reply, string line)

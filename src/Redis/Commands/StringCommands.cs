@@ -2,44 +2,43 @@ using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
-using static Diststore.Redis.Commands.CommandKind;
-using static Diststore.Redis.Commands.CommandTraits;
+using static Diststore.Redis.Commands.CommandFlags;
 
 namespace Diststore.Redis.Commands;
 
 /// <summary>The commands for strings. A string is the value as it is, so HTTP clients see the same bytes.</summary>
 internal static class StringCommands
 {
-    private const CommandKind Write = CommandKind.Write;
-    private const CommandTraits Updates = ReadsValues | Grows;
+    private const CommandFlags Write = CommandFlags.Write;
+    private const CommandFlags Updates = ReadsValues | Grows;
 
     // As for counters of the HTTP API.
     private const string NumberType = "text/plain";
 
     public static readonly CommandInfo[] Rows =
     [
-        new("get", 2, Read, Get, ReadsValues),
-        new("mget", -2, Read, GetMany, ReadsValues, KeySpec.All),
+        new("get", 2, ReadsValues, Get),
+        new("mget", -2, ReadsValues, GetMany, KeySpec.All),
         new("strlen", 2, Read, static call => call.Reply.Integer(LengthOf(call))),
-        new("getrange", 4, Read, GetRange, ReadsValues),
-        new("substr", 4, Read, GetRange, ReadsValues),
-        new("lcs", -3, Read, CommonSubsequence.Evaluate, ReadsValues | Slow, KeySpec.Two),
-        new("set", -3, Write, Set, Grows) { ReadsValuesWith = HasGetOption },
-        new("setex", 4, Write, static call => SetExpiring(call, TimeUnit.Seconds), Grows),
-        new("psetex", 4, Write, static call => SetExpiring(call, TimeUnit.Milliseconds), Grows),
-        new("setnx", 3, Write, SetManyIfAbsent, Grows),
-        new("mset", -3, Write, SetMany, Grows, new KeySpec(First: 1, KeySpec.ToEnd, Step: 2)),
-        new("msetnx", -3, Write, SetManyIfAbsent, Grows, new KeySpec(First: 1, KeySpec.ToEnd, Step: 2)),
-        new("getset", 3, Write, GetAndSet, Updates),
-        new("getdel", 2, Write, GetAndDelete, ReadsValues | Removes),
-        new("getex", -2, Write, GetAndExpire, ReadsValues),
-        new("append", 3, Write, static call => Overwrite(call, LengthOf(call), call[2]), Updates),
-        new("setrange", 4, Write, SetRange, Updates),
-        new("incr", 2, Write, static call => Add(call, step: 1), Updates),
-        new("decr", 2, Write, static call => Add(call, step: -1), Updates),
-        new("incrby", 3, Write, static call => Add(call, call.IntegerAt(2)), Updates),
-        new("decrby", 3, Write, Subtract, Updates),
-        new("incrbyfloat", 3, Write, AddFloat, Updates),
+        new("getrange", 4, ReadsValues, GetRange),
+        new("substr", 4, ReadsValues, GetRange),
+        new("lcs", -3, ReadsValues | Slow, CommonSubsequence.Evaluate, KeySpec.Two),
+        new("set", -3, Write | Grows, Set) { ReadsValuesWith = HasGetOption },
+        new("setex", 4, Write | Grows, static call => SetExpiring(call, TimeUnit.Seconds)),
+        new("psetex", 4, Write | Grows, static call => SetExpiring(call, TimeUnit.Milliseconds)),
+        new("setnx", 3, Write | Grows, SetManyIfAbsent),
+        new("mset", -3, Write | Grows, SetMany, new KeySpec(First: 1, KeySpec.ToEnd, Step: 2)),
+        new("msetnx", -3, Write | Grows, SetManyIfAbsent, new KeySpec(First: 1, KeySpec.ToEnd, Step: 2)),
+        new("getset", 3, Write | Updates, GetAndSet),
+        new("getdel", 2, Write | ReadsValues | Removes, GetAndDelete),
+        new("getex", -2, Write | ReadsValues, GetAndExpire),
+        new("append", 3, Write | Updates, static call => Overwrite(call, LengthOf(call), call[2])),
+        new("setrange", 4, Write | Updates, SetRange),
+        new("incr", 2, Write | Updates, static call => Add(call, step: 1)),
+        new("decr", 2, Write | Updates, static call => Add(call, step: -1)),
+        new("incrby", 3, Write | Updates, static call => Add(call, call.IntegerAt(2))),
+        new("decrby", 3, Write | Updates, Subtract),
+        new("incrbyfloat", 3, Write | Updates, AddFloat),
     ];
 
     /// <summary>Replaces a key of any type with a string. Deletes the key if the expiry has passed.</summary>

@@ -42,6 +42,7 @@ internal static class UnackedPops
         state.Bytes(Encoding.UTF8.GetBytes(key));
         state.Number(collection.Kind == ValueKind.List ? 0 : 1);
         state.Number(side == Side.Left ? 0 : 1);
+        state.Number(collection.ExpiresAt?.UtcTicks ?? 0);
         long taken = 0;
         int bytes = 0;
         foreach (Item item in ListCommands.ReadFrom(collection.Items, side, Math.Min(count, MaxElements)))
@@ -61,6 +62,15 @@ internal static class UnackedPops
         return taken;
     }
 
+    /// <summary>Evaluates an <see cref="ExtendPop"/>.</summary>
+    public static void Extend(KeySpace keys, string id)
+    {
+        if (keys.ValueOf(KeyOf(id)) is { } state)
+        {
+            keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state), Lifetime);
+        }
+    }
+
     /// <summary>Puts the elements back. Returns the reason if some of them are dropped, or null.</summary>
     public static string? Requeue(KeySpace keys, byte[] state, int pageBytes)
     {
@@ -68,6 +78,7 @@ internal static class UnackedPops
         string key = Encoding.UTF8.GetString(reader.Bytes().Span);
         ValueKind kind = reader.Number() == 0 ? ValueKind.List : ValueKind.SortedSet;
         Side side = reader.Number() == 0 ? Side.Left : Side.Right;
+        long expiryTicks = reader.Number();
         var items = new Stack<Item>(); // the first element goes back last, and so is the first again
         while (!reader.IsAtEnd)
         {
@@ -81,6 +92,16 @@ internal static class UnackedPops
 
         Collection collection = Collection.Open(keys, key, kind, pageBytes);
         long countBefore = collection.Items.Count;
+        if (countBefore == 0 && expiryTicks > 0)
+        {
+            collection.ExpiresAt = new DateTimeOffset(expiryTicks, TimeSpan.Zero);
+        }
+
+        if (collection.ExpiresAt <= keys.Now)
+        {
+            return $"{Uri.EscapeDataString(key)} has expired";
+        }
+
         foreach (Item item in items)
         {
             if (kind == ValueKind.List)

@@ -1,4 +1,5 @@
 using System.Text;
+using Diststore.Core.Model.Entries;
 
 namespace Diststore.Redis.Resp;
 
@@ -22,9 +23,6 @@ internal static class Errors
     public const string DataLimitReached =
         "OOM command not allowed when used memory > 'maxmemory': the data has reached Data:MaxBytes";
     public const string LostPrimary = "LOADING this process reaches no primary; try again, or try another one";
-    public const string PipelineTooLong =
-        "LOADING this command and all later ones were not executed: they exceed Limits:MaxBytesInFlight, "
-        + "and the client reads no replies; send shorter pipelines";
     public const string ReplyLost = "ERR done, but the reply was lost";
 
     private const int MaxQuotedBytes = 128;
@@ -34,9 +32,11 @@ internal static class Errors
     public static string Internal(Exception exception) =>
         $"ERR internal error: {exception.GetType().Name}: {exception.Message}";
 
-    /// <summary>Returns the text of an error reply, or null for any other reply.</summary>
-    public static string? TextOf(ReadOnlySpan<byte> reply) =>
-        reply is [(byte)'-', _, _, ..] ? Encoding.UTF8.GetString(reply[1..^2]) : null; // without the line end
+    /// <summary>Returns the text of a result's error; null for any other result.</summary>
+    public static string? TextOf(CommandResult result) =>
+        result is { Status: CommandStatus.Error, Reply: { } reply }
+            ? Encoding.UTF8.GetString(reply.AsSpan(1..^2))
+            : null;
 
     public static string Arity(string command) => $"ERR wrong number of arguments for '{command}' command";
 

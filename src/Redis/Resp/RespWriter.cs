@@ -29,6 +29,9 @@ internal sealed class RespWriter(int protocol = 2)
     /// <summary>The limit for the written bytes. A write beyond it throws <see cref="WorkLimitException"/>.</summary>
     public long MaxBytes { get; set; } = long.MaxValue;
 
+    /// <summary>The way in which the command of the first reply has ended. <see cref="Clear"/> resets it.</summary>
+    public CommandStatus Outcome { get; set; }
+
     /// <summary>The number of written bytes.</summary>
     public int Length => _bytes.WrittenCount;
 
@@ -60,6 +63,7 @@ internal sealed class RespWriter(int protocol = 2)
     /// </summary>
     public void Clear()
     {
+        Outcome = CommandStatus.Ok;
         if (_bytes.Capacity > MaxKeptBytes)
         {
             _bytes = new ArrayBufferWriter<byte>(InitialBytes);
@@ -96,6 +100,11 @@ internal sealed class RespWriter(int protocol = 2)
     /// </summary>
     public void Error(string text)
     {
+        if (Length == 0)
+        {
+            Outcome = CommandStatus.Error;
+        }
+
         string line = text.Replace('\r', ' ').Replace('\n', ' ');
         Raw(Encoding.UTF8.GetBytes($"-{line}\r\n"));
     }

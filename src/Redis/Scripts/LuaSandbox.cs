@@ -186,7 +186,7 @@ internal sealed class LuaSandbox
         _limits.LeaveOut(keys.Clock.Read() - beganAt);
         keys.CountWork(KeySpace.LookupWork + _callReply.Length);
         ReadOnlySpan<byte> reply = _callReply.Written.Span;
-        bool isError = reply[0] == '-';
+        bool isError = _callReply.Outcome == CommandStatus.Error;
         _values.PushReply(ref reply);
         return !isError;
     }

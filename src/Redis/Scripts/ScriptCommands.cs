@@ -21,10 +21,10 @@ internal sealed class ScriptCommands(Func<Call, ScriptFlags, RedisCall> beginCal
         EvalRow("eval_ro"),
         EvalRow("evalsha"),
         EvalRow("evalsha_ro"),
-        new("script", -2, CommandKind.Script, KeySpec: KeySpec.None)
-        {
-            IsSetupWith = static arguments => Call.Option(arguments[1]) == "LOAD",
-        },
+        ScriptRow("load", 3),
+        ScriptRow("exists", -3),
+        ScriptRow("flush", -2),
+        ScriptRow("kill", 2),
     ];
 
     private readonly LuaSandbox _lua = new();
@@ -33,7 +33,7 @@ internal sealed class ScriptCommands(Func<Call, ScriptFlags, RedisCall> beginCal
     public void Execute(Call call)
     {
         string name = call.Info.Name;
-        if (name == "script")
+        if (name.Contains('|'))
         {
             Script(call);
             return;
@@ -47,7 +47,10 @@ internal sealed class ScriptCommands(Func<Call, ScriptFlags, RedisCall> beginCal
     }
 
     private static CommandInfo EvalRow(string name) =>
-        new(name, -3, CommandKind.Script, Evaluate: null, CommandTraits.ReadsValues, KeySpec.CountedAt(2));
+        new(name, -3, CommandFlags.Script | CommandFlags.ReadsValues, Evaluate: null, KeySpec.CountedAt(2));
+
+    private static CommandInfo ScriptRow(string name, int arity) =>
+        new($"script|{name}", arity, CommandFlags.Script, KeySpec: KeySpec.None);
 
     private string CompileSource(Call call)
     {
@@ -89,13 +92,13 @@ internal sealed class ScriptCommands(Func<Call, ScriptFlags, RedisCall> beginCal
         var scripts = new ScriptStore(call.Keys);
         switch (call.OptionAt(1))
         {
-            case "LOAD" when call.Count == 3:
+            case "LOAD":
                 string digest = ScriptStore.DigestOf(call[2]);
                 _lua.Compile(call, digest, call[2]);
                 scripts.Load(digest, call[2]);
                 call.Reply.Bulk(digest);
                 break;
-            case "EXISTS" when call.Count > 2:
+            case "EXISTS":
                 call.Reply.Array(call.Count - 2);
                 for (int i = 2; i < call.Count; i++)
                 {
@@ -113,10 +116,8 @@ internal sealed class ScriptCommands(Func<Call, ScriptFlags, RedisCall> beginCal
                 scripts.Flush();
                 call.Reply.Ok();
                 break;
-            case "KILL" when call.Count == 2:
-                throw new CommandException("NOTBUSY No scripts in execution right now.");
             default:
-                throw new CommandException(Errors.UnknownSubcommand(call.Arguments));
+                throw new CommandException("NOTBUSY No scripts in execution right now.");
         }
     }
 }

@@ -16,11 +16,12 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
 
     private readonly PageTree?[] _trees = new PageTree?[CollectionValues.TreeCountOf(kind)];
     private TopPage[]? _unpagedTops; // null if the key is paged, or does not exist
-    private DateTimeOffset? _expiresAt;
 
     public KeySpace Keys => keys;
 
     public ValueKind Kind => kind;
+
+    public DateTimeOffset? ExpiresAt { get; set; }
 
     /// <summary>The size at which a page is split.</summary>
     public int PageBytes => pageBytes;
@@ -56,7 +57,7 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
             throw new CommandException(Errors.WrongType);
         }
 
-        collection._expiresAt = head.ExpiresAt;
+        collection.ExpiresAt = head.ExpiresAt;
         collection.TreeId = head.Format.Tree;
         if (collection.TreeId is null)
         {
@@ -77,7 +78,7 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
     /// <summary>Stores a copy with pages of its own under another key, with the same expiry.</summary>
     public void CopyTo(string target)
     {
-        var copy = new Collection(Keys, target, Kind, PageBytes) { _expiresAt = _expiresAt };
+        var copy = new Collection(Keys, target, Kind, PageBytes) { ExpiresAt = ExpiresAt };
         for (int i = 0; i < _trees.Length; i++)
         {
             PageTree source = TreeAt(i);
@@ -116,7 +117,7 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
         if (Array.TrueForAll(trees, static tree => tree.IsLeaf) && !HasStaleRows)
         {
             TopPage[] tops = Array.ConvertAll(trees, static tree => tree.Top);
-            ParsedTrees.Put(Keys, key, tops, format, _expiresAt);
+            ParsedTrees.Put(Keys, key, tops, format, ExpiresAt);
             return;
         }
 
@@ -127,7 +128,7 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
         }
 
         Array.ForEach(trees, static tree => tree.Save());
-        Keys.Put(key, value: [], format with { Tree = TreeId }, _expiresAt);
+        Keys.Put(key, value: [], format with { Tree = TreeId }, ExpiresAt);
         if (HasNewStaleRows)
         {
             TreeTasks.AddIndexCleaning(Keys, TreeId);

@@ -7,12 +7,17 @@ namespace Diststore.Server.Connections;
 
 /// <summary>
 /// Limits the number of open connections (<c>Limits:MaxConnections</c>). At the limit a new connection replaces the one
-/// that has been idle longest. If none is idle, the new connection is closed. A connection is idle if it has no running
-/// request, or if its client stalls in all running requests. To stall means to stop reading the response or sending the
-/// body. If access tokens are required, connections without a valid token are replaced first, even if they are busy.
-/// Subscribers are never idle, so they may take only half of the connections. Thread-safe.
+/// that has been idle longest. If none is idle, it replaces the one whose client has stalled longest (see
+/// <see cref="ClientAccount"/>), or else is closed. If access tokens are required, connections without a valid token
+/// are replaced first, even if they are busy. Subscribers are never idle, so they may take only half of the
+/// connections. Thread-safe.
 /// </summary>
-internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider time, ILogger logger) : IDisposable
+internal sealed partial class ConnectionLimit(
+    int maxConnections,
+    MemoryBudget budget,
+    TimeProvider time,
+    ILogger logger
+) : IDisposable
 {
     /// <summary>
     /// The time that clients get to read their last responses when the host stops. The host's timeout for the shutdown
@@ -29,6 +34,7 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
     // share that one line.
     private readonly RefusalLimit _connectionRefusalLines = new(time, LogPeriod);
     private readonly RefusalLimit _subscriberRefusalLines = new(time, LogPeriod);
+    private readonly RefusalLimit _disconnectLines = new(time, LogPeriod);
     private int _subscribers; // guarded by _lock
     private ITimer? _stopTimer;
 
@@ -108,18 +114,16 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
     /// </summary>
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve, byte[]? refusal = null)
     {
-        var tracked = new TrackedConnection(connection, time);
+        var account = new ClientAccount(budget, reason => Disconnect(connection, reason));
+        var tracked = new TrackedConnection(connection, account, time);
         if (!TryAdd(tracked, out TrackedConnection? replaced))
         {
             await RefuseAsync(connection, refusal);
             return;
         }
 
-        replaced?.Connection.Abort(
-            new ConnectionAbortedException("replaced by a new connection, because Limits:MaxConnections is reached")
-        );
+        replaced?.Account.Close("a new connection replaces it, because Limits:MaxConnections is reached");
         connection.Features.Set(tracked);
-        connection.Features.Set(tracked.Progress);
         try
         {
             await serve(connection);
@@ -127,6 +131,8 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
         finally
         {
             await tracked.CloseAsync();
+            budget.Remove(account);
+            account.Reset();
             lock (_lock)
             {
                 _open.Remove(tracked);
@@ -158,8 +164,8 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
         {
             while (_open.Count >= maxConnections)
             {
-                TrackedConnection? candidate = FindConnectionToClose();
-                if (candidate is null)
+                TrackedConnection? candidate = _open.MinBy(static open => open.ClosingOrder);
+                if (candidate?.ClosingOrder is null)
                 {
                     return false;
                 }
@@ -177,19 +183,14 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
         }
     }
 
-    // Returns null if all connections must stay open. The scan takes some microseconds, and runs only at the limit.
-    private TrackedConnection? FindConnectionToClose()
+    private void Disconnect(ConnectionContext connection, string reason)
     {
-        TrackedConnection? best = null;
-        foreach (TrackedConnection candidate in _open)
+        if (_disconnectLines.ShouldLog(IPAddress.None, out _))
         {
-            if (candidate.ShouldCloseBefore(best))
-            {
-                best = candidate;
-            }
+            LogDisconnected(connection.RemoteEndPoint, reason);
         }
 
-        return best;
+        connection.Abort(new ConnectionAbortedException(reason));
     }
 
     private void AbortAll()
@@ -215,4 +216,11 @@ internal sealed partial class ConnectionLimit(int maxConnections, TimeProvider t
             + "Raise that, or add a gateway. Other refusals are not logged for a minute."
     )]
     private partial void LogSubscriberRefused(int max);
+
+    [LoggerMessage(
+        1042,
+        LogLevel.Warning,
+        "Disconnected the client {Client}: {Reason}. Other disconnects are not logged for a minute."
+    )]
+    private partial void LogDisconnected(EndPoint? client, string reason);
 }

@@ -3,7 +3,7 @@ using Diststore.Core.Model.Monitoring;
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// The request counters of one connection. Thread-safe, because HTTP/2 serves several requests at once.
+/// The request counters of one connection. Thread-safe.
 /// </summary>
 internal sealed class ConnectionStats
 {

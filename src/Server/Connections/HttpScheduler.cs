@@ -42,8 +42,8 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
     {
         IDuplexPipe transport = connection.Transport;
         TrackedConnection? tracked = connection.Features.Get<TrackedConnection>();
-        var output = new QueuedWriter(transport.Output, this, tracked?.Progress, tracked?.Stats);
-        connection.Transport = new QueuedPipe(Schedule(transport.Input), output);
+        var output = new QueuedWriter(transport.Output, this, tracked);
+        connection.Transport = new QueuedPipe(new QueuedReader(transport.Input, this), output);
         try
         {
             await serve(connection);
@@ -53,18 +53,6 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
             connection.Transport = transport;
         }
     }
-
-    /// <summary>Returns a reader whose reads continue on this scheduler.</summary>
-    public PipeReader Schedule(PipeReader reader) => new QueuedReader(reader, this);
-
-    /// <summary>
-    /// Returns a writer whose flushes continue on this scheduler. If <paramref name="client"/> is set, that
-    /// <see cref="ClientProgress"/> aborts the connection or request if a flush waits too long for the client to read.
-    /// </summary>
-    public PipeWriter Schedule(PipeWriter writer, ClientProgress? client) => new QueuedWriter(writer, this, client);
-
-    /// <summary>Returns an awaitable that continues on this scheduler.</summary>
-    public SchedulerAwaitable SwitchTo() => _runOrEnqueue;
 
     /// <summary>Returns an awaitable that continues on this scheduler, behind all queued work.</summary>
     public SchedulerAwaitable Yield() => _alwaysEnqueue;
@@ -202,12 +190,8 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
 
     // Continues flushes on the scheduler. Large flushes also begin on the scheduler, because the transport sends on the
     // flushing thread, and a large send takes long.
-    private sealed class QueuedWriter(
-        PipeWriter inner,
-        HttpScheduler scheduler,
-        ClientProgress? client,
-        ConnectionStats? stats = null
-    ) : PipeWriter
+    private sealed class QueuedWriter(PipeWriter inner, HttpScheduler scheduler, TrackedConnection? tracked)
+        : PipeWriter
     {
         public override bool CanGetUnflushedBytes => inner.CanGetUnflushedBytes;
 
@@ -215,7 +199,7 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
 
         public override void Advance(int count)
         {
-            stats?.AddSentBytes(count);
+            tracked?.Stats.AddSentBytes(count);
             inner.Advance(count);
         }
 
@@ -251,13 +235,14 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
         private async ValueTask<FlushResult> ContinueOnSchedulerAsync(ValueTask<FlushResult> flush)
         {
             FlushResult result;
-            if (client is null)
+            tracked?.Account.Sending.BeginWait();
+            try
             {
                 result = await flush.ConfigureAwait(false);
             }
-            else
+            finally
             {
-                result = await client.WaitForReaderAsync(flush).ConfigureAwait(false);
+                tracked?.Account.Sending.EndWait();
             }
 
             await scheduler._runOrEnqueue;

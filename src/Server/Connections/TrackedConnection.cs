@@ -1,14 +1,15 @@
+using Diststore.Server.Limits;
 using Microsoft.AspNetCore.Connections;
 
 namespace Diststore.Server.Connections;
 
 /// <summary>The state of one open connection, stored in its features. Thread-safe.</summary>
-internal sealed class TrackedConnection(ConnectionContext connection, TimeProvider time)
+internal sealed class TrackedConnection(ConnectionContext connection, ClientAccount account, TimeProvider time)
 {
-    private const int Closed = -1;
+    private const int Closed = int.MinValue;
 
     private bool _isAuthenticated;
-    private int _runningRequests; // their number, or Closed; interlocked
+    private int _runningRequests; // their number; negative once it was set to Closed; interlocked
     private long _lastEndedAt = time.GetTimestamp();
 
     public ConnectionContext Connection => connection;
@@ -21,17 +22,14 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     /// </summary>
     public long LastEndedAt => Volatile.Read(ref _lastEndedAt);
 
-    /// <summary>Tracks whether the client reads its responses and sends its bodies.</summary>
-    public ClientProgress Progress { get; } = new(time, connection.Abort);
-
-    /// <summary>The requests of an HTTP/2 connection; null for HTTP/1.1. Set before the first request.</summary>
-    public Http2Requests? Http2 { get; set; }
+    /// <summary>The memory and the transfers of the connection.</summary>
+    public ClientAccount Account => account;
 
     /// <summary>
     /// The timestamp at which the connection became idle; null if it is busy. A connection with running requests counts
     /// as idle too if its client has stalled.
     /// </summary>
-    public long? IdleSince => Volatile.Read(ref _runningRequests) == 0 ? Volatile.Read(ref _lastEndedAt) : StalledSince;
+    public long? IdleSince => HasRequest ? account.StalledSince : LastEndedAt;
 
     /// <summary>True if the client has sent a valid access token, or needs none.</summary>
     public bool IsAuthenticated
@@ -40,58 +38,27 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
         set => Volatile.Write(ref _isAuthenticated, value);
     }
 
-    // The timestamp since which a new connection may replace this one; null if this connection must stay open. A
-    // connection without a valid access token can always be replaced, even if it is busy.
-    private long? ClosableSince => IsAuthenticated ? IdleSince : Volatile.Read(ref _lastEndedAt);
-
-    private long? StalledSince => Progress.StalledSince ?? Http2?.StalledSince;
-
     /// <summary>
-    /// True if this connection can be closed, and <paramref name="other"/> is null or a worse choice.
+    /// Sorts the connections that a new one may replace, lowest first; null if this one must stay open. A connection
+    /// without a valid access token can be replaced even if it is busy.
     /// </summary>
-    public bool ShouldCloseBefore(TrackedConnection? other)
+    public (bool IsAuthenticated, bool HasRequest, long Since)? ClosingOrder
     {
-        if (ClosableSince is not { } since)
+        get
         {
-            return false;
-        }
+            if (!IsAuthenticated)
+            {
+                return (false, false, LastEndedAt);
+            }
 
-        if (other is null)
-        {
-            return true;
+            return IdleSince is { } since ? (true, HasRequest, since) : null;
         }
-
-        // A connection without a valid access token is closed first.
-        if (IsAuthenticated != other.IsAuthenticated)
-        {
-            return !IsAuthenticated;
-        }
-
-        return since < other.ClosableSince;
     }
+
+    private bool HasRequest => Volatile.Read(ref _runningRequests) != 0;
 
     /// <summary>Begins a request. Returns false if the connection is being closed.</summary>
-    public bool TryBeginRequest()
-    {
-        // Increments the count by compare-and-swap, unless it is Closed. The first guess is 0, which is always right
-        // for HTTP/1.1, because HTTP/1.1 runs one request at a time.
-        int expected = 0;
-        while (true)
-        {
-            int running = Interlocked.CompareExchange(ref _runningRequests, expected + 1, expected);
-            if (running == Closed)
-            {
-                return false;
-            }
-
-            if (running == expected)
-            {
-                return true;
-            }
-
-            expected = running;
-        }
-    }
+    public bool TryBeginRequest() => Interlocked.Increment(ref _runningRequests) > 0;
 
     /// <summary>Ends a request.</summary>
     public void EndRequest()
@@ -108,7 +75,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     public bool TryClaimForClosing()
     {
         bool hadNoRequest = Interlocked.CompareExchange(ref _runningRequests, Closed, 0) == 0;
-        return hadNoRequest || !IsAuthenticated || StalledSince is not null;
+        return hadNoRequest || !IsAuthenticated || account.StalledSince is not null;
     }
 
     /// <summary>
@@ -122,7 +89,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
             static state => ((TaskCompletionSource)state!).SetResult(),
             closed
         );
-        using ITimer timeout = Progress.StartReadTimer();
+        account.Sending.BeginWait();
         await connection.Transport.Input.CompleteAsync();
         await connection.Transport.Output.CompleteAsync();
         await closed.Task;

@@ -19,6 +19,7 @@ using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
@@ -32,10 +33,6 @@ public static class DiststoreHttp
     // The bytes that Kestrel reads ahead on each connection. They are enough for the longest request line, the longest
     // headers and a part of the body. With the default size, 10,000 connections could use gigabytes.
     private const int RequestBufferBytes = 32 * 1024;
-
-    // The bytes of bodies that an HTTP/2 client can send ahead: for one request, and for all requests of a connection.
-    private const int Http2RequestWindowBytes = 128 * 1024;
-    private const int Http2ConnectionWindowBytes = 256 * 1024;
 
     // The number of connections that the operating system queues until they are accepted. If the queue is full, a
     // client tries again only after a second or more. Linux lowers the number to net.core.somaxconn, which is 4,096 by
@@ -66,9 +63,10 @@ public static class DiststoreHttp
             sockets.UnsafePreferInlineScheduling = true;
         });
         services.TryAddSingleton(TimeProvider.System);
-        services.AddSingleton(provider => new MemoryLimiter(options.MaxBytesInFlight, Time(provider)));
+        services.AddSingleton(provider => new MemoryBudget(options.MaxBytesInFlight, Time(provider)));
         services.AddSingleton(provider => new ConnectionLimit(
             options.MaxConnections,
+            provider.GetRequiredService<MemoryBudget>(),
             Time(provider),
             provider.GetRequiredService<ILogger<ConnectionLimit>>()
         ));
@@ -117,7 +115,7 @@ public static class DiststoreHttp
     }
 
     /// <summary>
-    /// Listens for HTTP/1.1. If there are certificates, listens for HTTP/1.1 and HTTP/2 with TLS. Port 0 selects a free
+    /// Listens for HTTP/1.1, with TLS if there are certificates. Port 0 selects a free
     /// port.
     /// </summary>
     public static WebApplicationBuilder ListenOn(
@@ -129,26 +127,34 @@ public static class DiststoreHttp
     {
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
-            // The addresses share the limit of HTTP/2 connections, and the metrics of the certificate.
-            HttpsConnections? https = certificates is null
-                ? null
-                : CreateHttps(kestrel.ApplicationServices, certificates);
+            if (certificates is not null)
+            {
+                IServiceProvider services = kestrel.ApplicationServices;
+                services.GetRequiredService<FileWatcher>().Add(certificates);
+                certificates.Observe(services.GetRequiredService<IMeterFactory>(), Options(services).Name);
+            }
+
             foreach (IPAddress address in addresses)
             {
-                kestrel.Listen(address, port, listen => ConfigureListener(listen, https));
+                kestrel.Listen(address, port, ConfigureListener);
             }
         });
         return builder;
 
-        static void ConfigureListener(ListenOptions listen, HttpsConnections? https)
+        void ConfigureListener(ListenOptions listen)
         {
+            // HTTP/2 would hide a stalled request from the ClientAccount of its connection, and Kestrel does not limit
+            // the memory of such requests.
             listen.Protocols = HttpProtocols.Http1;
             listen.UseLimits();
 
             // TLS comes after UseLimits, which counts the connection and moves it to the HttpScheduler. So the
             // connection limit also covers connections in their handshake, and the slow handshake does not occupy the
             // thread pool.
-            https?.AddTo(listen, Options(listen.ApplicationServices).TlsHandshakeTimeout);
+            if (certificates is not null)
+            {
+                UseTls(listen, certificates);
+            }
         }
     }
 
@@ -177,7 +183,6 @@ public static class DiststoreHttp
         app.UseMiddleware<RequestCheckMiddleware>();
         UseAuthorizationIfTokensAreSet(app);
         app.UseMiddleware<AccessMiddleware>();
-        app.UseMiddleware<MemoryWaitMiddleware>();
         Routes.Map(app);
     }
 
@@ -207,19 +212,20 @@ public static class DiststoreHttp
         }
     }
 
-    private static HttpsConnections CreateHttps(IServiceProvider services, CertificateFiles certificates)
+    private static void UseTls(ListenOptions listen, CertificateFiles certificates)
     {
-        ServerOptions options = Options(services);
-        services.GetRequiredService<FileWatcher>().Add(certificates);
-        certificates.Observe(services.GetRequiredService<IMeterFactory>(), options.Name);
-
-        // An HTTP/1.1 connection carries one request at a time, so MaxConnections also limits the concurrent requests.
-        // An HTTP/2 connection carries up to MaxConcurrentRequests. With this quotient, all HTTP/2 connections together
-        // carry at most MaxConnections requests.
-        int maxHttp2Connections = Math.Max(1, options.MaxConnections / Http2Requests.MaxConcurrentRequests);
-        var refusals = services.GetRequiredService<TlsRefusals>();
-        var scheduler = services.GetRequiredService<HttpScheduler>();
-        return new HttpsConnections(certificates, maxHttp2Connections, scheduler, Time(services), refusals);
+        var refusals = listen.ApplicationServices.GetRequiredService<TlsRefusals>();
+        listen.UseHttps(
+            new TlsHandshakeCallbackOptions
+            {
+                HandshakeTimeout = Options(listen.ApplicationServices).TlsHandshakeTimeout,
+                OnConnection = context =>
+                    ValueTask.FromResult(
+                        certificates.ForServer(problem => refusals.Log(context.Connection.RemoteEndPoint, problem))
+                    ),
+            }
+        );
+        listen.UseCloseNotify();
     }
 
     private static void UseAuthorizationIfTokensAreSet(WebApplication app)
@@ -259,16 +265,8 @@ public static class DiststoreHttp
         kestrel.Limits.MaxRequestBufferSize = RequestBufferBytes;
         kestrel.Limits.MaxResponseBufferSize = ClientPorts.ResponseBufferBytes;
 
-        // ClientProgress disconnects clients that do not read. Kestrel's own minimum rate is turned off, because it
+        // ClientAccount disconnects clients that do not read. Kestrel's own minimum rate is turned off, because it
         // would take hours to disconnect such a client.
         kestrel.Limits.MinResponseDataRate = null;
-
-        Http2Limits http2 = kestrel.Limits.Http2;
-        http2.MaxStreamsPerConnection = Http2Requests.MaxConcurrentRequests;
-        http2.InitialStreamWindowSize = Http2RequestWindowBytes;
-        http2.InitialConnectionWindowSize = Http2ConnectionWindowBytes;
-
-        // The pings detect a client that has vanished while a response is waiting to be sent.
-        http2.KeepAlivePingDelay = ClientProgress.ReadTimeout;
     }
 }

@@ -1,8 +1,9 @@
 using System.Net.Sockets;
-using Diststore.Core.Model.Entries;
-using Diststore.Redis.Commands;
+using Diststore.Core.Concurrency;
 using Diststore.Server.Connections;
+using Diststore.Server.Limits;
 using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.Sessions;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 
@@ -11,17 +12,17 @@ namespace Diststore.Server.Redis;
 /// <summary>
 /// Finds out whether a client has taken over the elements of its blocking pops. First, its machine must acknowledge the
 /// replies. That the socket has taken them is not enough: a paused process wakes up, and writes to a client that has
-/// left. But only Linux says more. Second, the client sends its next command, or <see cref="HoldTime"/> passes without
-/// a failure. Not thread-safe.
+/// left. But only Linux says more. Second, the client sends its next command, or <see cref="PopDelivery.HoldTime"/>
+/// passes without a failure. Not thread-safe.
 /// </summary>
 /// <param name="connection">The connection.</param>
 /// <param name="stats">Counts the sent bytes below TLS, as the socket does.</param>
-/// <param name="receipts">Knows when any client has had a failure.</param>
+/// <param name="session">The connection's session.</param>
 /// <param name="time">The clock.</param>
 internal sealed class Acknowledgements(
     ConnectionContext connection,
     ConnectionStats stats,
-    ReceiptSender receipts,
+    Session session,
     TimeProvider time
 )
 {
@@ -31,30 +32,17 @@ internal sealed class Acknowledgements(
     private const int BytesReceivedOffset = 128;
     private const byte ClosedState = 7;
 
-    /// <summary>
-    /// The longest wait for the client's next command. Celery records a task by a write on another connection, and
-    /// drops the task if that write fails. Such a write has its outcome within this time.
-    /// </summary>
-    public static readonly TimeSpan HoldTime = ClusterCalls.MaxWait + TimeSpan.FromSeconds(1);
-
     private static readonly TimeSpan CheckPeriod = TimeSpan.FromMilliseconds(25);
 
     // If a wait has taken longer, this process was paused, and the client's write may have timed out.
-    private static readonly TimeSpan MaxHoldTime = HoldTime + TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan MaxHoldTime = PopDelivery.HoldTime + TimeSpan.FromSeconds(1);
 
     private readonly Socket? _socket = connection.Features.Get<IConnectionSocketFeature>()?.Socket;
     private TaskCompletionSource<bool>? _unsent; // for the replies that are not being sent yet
     private TaskCompletionSource<NextStep>? _nextStep; // for the replies that were sent since the last input
     private Task _checking = Task.CompletedTask; // ends when all replies that were sent have their result
+    private long _ackedBytes; // at the last check
     private long? _lastPopAt; // the timestamp of the last send with elements
-
-    private enum NextStep
-    {
-        None,
-        Command,
-        Close,
-        CutOff,
-    }
 
     /// <summary>Returns the result for the replies of the next send.</summary>
     public Task<bool> ConfirmAsync()
@@ -86,51 +74,59 @@ internal sealed class Acknowledgements(
     public Task EndAsync(bool isCutOff)
     {
         _unsent?.SetResult(false);
-        _nextStep?.SetResult(isCutOff ? NextStep.CutOff : NextStep.Close);
+        _nextStep?.SetResult(isCutOff ? NextStep.ClosedByServer : NextStep.ClosedByClient);
         return _checking;
     }
 
     private async Task CheckAsync(Task sending, TaskCompletionSource<bool> result, Task<NextStep> next, Task earlier)
     {
-        long? previousPopAt = _lastPopAt;
-        _lastPopAt = time.GetTimestamp();
+        long popAt = time.GetTimestamp();
+        long previousPopAt = _lastPopAt ?? popAt;
+        _lastPopAt = popAt;
         await sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         long sentBytes = stats.SentBytes;
         bool isTaken = !connection.ConnectionClosed.IsCancellationRequested;
-        long began = time.GetTimestamp();
+        long progressAt = time.GetTimestamp();
         bool wasPaused = false;
         bool? hasArrived = sending.IsCompletedSuccessfully ? null : false;
-        while (hasArrived is null && time.GetElapsedTime(began) < UnackedPops.Lifetime)
+        while (hasArrived is null && time.GetElapsedTime(progressAt) < ClientAccount.MaxStall)
         {
+            long ackedBefore = _ackedBytes;
             long delayedAt = time.GetTimestamp();
             await Task.Delay(CheckPeriod, time);
             wasPaused |= time.GetElapsedTime(delayedAt) >= MaxHoldTime;
             hasArrived = HasArrived(sentBytes, ifUnknowable: isTaken);
+            progressAt = _ackedBytes > ackedBefore ? time.GetTimestamp() : progressAt;
         }
 
-        result.SetResult(hasArrived == true && await HasTakenOverAsync(next, began, previousPopAt ?? began, wasPaused));
+        if (hasArrived is null)
+        {
+            connection.Abort(); // otherwise the client could still get an element that has returned
+        }
+        else if (hasArrived == true)
+        {
+            long heldAt = time.GetTimestamp();
+            await next.WaitAsync(PopDelivery.HoldTime, time).IgnoreFailure();
+            wasPaused |= time.GetElapsedTime(heldAt) >= MaxHoldTime;
+        }
+
+        var delivery = new PopDelivery(
+            hasArrived == true,
+            next.IsCompleted ? await next : NextStep.Silence,
+            wasPaused,
+            time.GetElapsedTime(popAt),
+            time.GetElapsedTime(previousPopAt),
+            TimeSinceFailure()
+        );
+        result.SetResult(!delivery.MustRequeue());
         await earlier;
     }
 
-    private async Task<bool> HasTakenOverAsync(Task<NextStep> next, long sentAt, long previousPopAt, bool wasPaused)
+    private TimeSpan TimeSinceFailure()
     {
-        long began = time.GetTimestamp();
-        await ((Task)next).WaitAsync(HoldTime, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        NextStep step = next.IsCompleted ? await next : NextStep.None;
-        if (step is NextStep.Command or NextStep.CutOff)
-        {
-            return step == NextStep.Command;
-        }
-
-        if (wasPaused || time.GetElapsedTime(began) >= MaxHoldTime)
-        {
-            return false;
-        }
-
-        // After an earlier failure, the client may have been ending already, and has never read the reply. A busy
-        // worker notices a failure only after its previous job, and then closes.
-        long since = step == NextStep.Close ? previousPopAt : sentAt;
-        return !receipts.HasFailureWithin(time.GetElapsedTime(since) + HoldTime);
+        ClusterCalls cluster = session.Backend.Cluster;
+        TimeSpan[] ages = [cluster.LastFailure.Age(time), session.Group.LastFailure.Age(time)];
+        return cluster.Store.HasLostPrimary ? TimeSpan.Zero : ages.Min();
     }
 
     // Returns null if the acknowledgement can still come.
@@ -157,7 +153,8 @@ internal sealed class Acknowledgements(
             return ifUnknowable;
         }
 
-        if (BitConverter.ToInt64(info[BytesAckedOffset..]) >= sentBytes)
+        _ackedBytes = BitConverter.ToInt64(info[BytesAckedOffset..]);
+        if (_ackedBytes >= sentBytes)
         {
             return true;
         }

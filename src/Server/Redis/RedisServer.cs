@@ -1,18 +1,12 @@
-using System.Diagnostics.Metrics;
 using System.IO.Pipelines;
 using System.Net;
 using System.Net.Security;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Monitoring;
-using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Server.Access;
 using Diststore.Server.Connections;
 using Diststore.Server.Connections.Tls;
-using Diststore.Server.Limits;
 using Diststore.Server.Redis.Cluster;
-using Diststore.Server.Redis.Handlers;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Builder;
@@ -73,20 +67,23 @@ public static class RedisServer
         )
         {
             AllowsFlush = allowsFlush,
+            YieldAsync = YieldOn(services.GetRequiredService<HttpScheduler>()),
             MaxConnections = services.GetRequiredService<ServerOptions>().MaxConnections,
             CountCommands = services.GetRequiredService<RedisInstruments>().CountCommands,
         });
-        builder.Services.TryAddSingleton<DisconnectLog>();
+        builder.Services.TryAddSingleton<CommandReporter>();
         builder.Services.TryAddSingleton<RedisInstruments>();
         builder.Services.TryAddSingleton<RedisServices>();
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(port.Endpoint, listen => Configure(listen, port)));
     }
 
+    private static Func<ValueTask> YieldOn(HttpScheduler scheduler) => async () => await scheduler.Yield();
+
     private static void Configure(ListenOptions listen, RedisPort port)
     {
         IServiceProvider services = listen.ApplicationServices;
         listen.Protocols = HttpProtocols.Http1; // otherwise Kestrel warns that HTTP/2 needs TLS
-        listen.UseLimits(refusal: RespWriter.ErrorOf(Failure.MaxClients.Text));
+        listen.UseLimits(refusal: RespWriter.ErrorOf(Failure.MaxClients));
         if (port.Certificates is { } certificates)
         {
             UseTlsOnDemand(listen, port, certificates);
@@ -165,56 +162,8 @@ public static class RedisServer
 /// <summary>The services that all connections of a host share.</summary>
 internal sealed record RedisServices(
     Backend Backend,
-    RedisInstruments Instruments,
+    CommandReporter Reporter,
     TokenAuthenticator Tokens,
-    AuditLog Audit,
-    MemoryLimiter Memory,
     ConnectionLimit Connections,
-    DisconnectLog Disconnects,
-    HttpScheduler Scheduler,
     RequestStats Stats
 );
-
-/// <summary>The metrics of the Redis protocol. Thread-safe.</summary>
-internal sealed class RedisInstruments
-{
-    private static readonly string[] Outcomes = ["ok", "error"];
-
-    // For each command, a count for each of the Outcomes. Interlocked.
-    private readonly Dictionary<string, long[]> _counts = SessionCommands.Table.All.ToDictionary(
-        static command => command.Name,
-        static _ => new long[Outcomes.Length]
-    );
-
-    public RedisInstruments(IMeterFactory meters, ServerOptions options)
-    {
-        KeyValuePair<string, object?> node = NodeMeters.TagOf(options.Name);
-        Meter meter = meters.CreateFor(options.Name, "Diststore.Redis");
-        meter.CreateObservableCounter(
-            "diststore.redis.commands",
-            () => MeasureCommands(node),
-            "{command}",
-            "Commands of Redis clients."
-        );
-    }
-
-    public void OnCommand(CommandInfo info, bool isError) =>
-        Interlocked.Increment(ref _counts[info.Name][isError ? 1 : 0]);
-
-    public long CountCommands() => _counts.Values.Sum(static counts => counts.Sum());
-
-    // Leaves out the counts that are zero.
-    private IEnumerable<Measurement<long>> MeasureCommands(KeyValuePair<string, object?> node)
-    {
-        foreach ((string name, long[] counts) in _counts)
-        {
-            foreach ((long count, string outcome) in counts.Zip(Outcomes))
-            {
-                if (count > 0)
-                {
-                    yield return new Measurement<long>(count, node, new("command", name), new("outcome", outcome));
-                }
-            }
-        }
-    }
-}

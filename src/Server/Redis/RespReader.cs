@@ -43,13 +43,16 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
     private int _argumentLength; // of the current argument
     private long _argumentBytesToCome; // of the current argument, with its line end; 0 before its "$" line
     private Failure? _skipFailure; // the reason why the current command is skipped; null if it is not
-    private CommandInfo? _skipped; // the row of the skipped command; null if its name was not complete
+    private CommandRow? _skipped; // the row of the skipped command; null if its name was not complete
 
     /// <summary>True if the client has authenticated, or needs no access token.</summary>
     public bool IsAuthenticated { get; set; }
 
     /// <summary>The memory of the incomplete command, in bytes.</summary>
     public int HeldBytes { get; private set; }
+
+    /// <summary>True if a command has begun to arrive.</summary>
+    public bool IsInCommand => _announcedArguments > 0 || _partialLine is not null;
 
     private int MaxCommandBytes => _maxArgumentBytes + ExtraCommandBytes;
 
@@ -166,8 +169,10 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         if (commandBytes > MaxCommandBytes || length > _maxArgumentBytes)
         {
             Skip(
-                $"ERR the command is too large: a value may have {maxValueBytes} bytes (Limits:MaxValueBytes), "
-                    + $"and all arguments about {MaxCommandBytes}"
+                new Failure(
+                    $"ERR the command is too large: a value may have {maxValueBytes} bytes (Limits:MaxValueBytes), "
+                        + $"and all arguments about {MaxCommandBytes}"
+                )
             );
         }
 
@@ -210,13 +215,13 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
 
         // A command that was skipped for lack of memory may be WATCH or MULTI. The next commands must not run without
         // their WATCH or MULTI, so a lack of memory closes the connection.
-        bool lacksMemory = _skipFailure is { IsTemporary: true };
+        bool lacksMemory = _skipFailure is { IsOfCluster: true };
         return new RespRequest(
             _arguments,
             HeldBytes,
             _skipFailure?.Text,
             ClosesIfRefused: lacksMemory,
-            IsSkippedSetup: lacksMemory && _skipped?.IsSetupWith is not null
+            lacksMemory ? _skipped : null
         );
     }
 
@@ -265,7 +270,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         }
 
         _skipFailure = failure;
-        _skipped = _completeArguments > 0 ? SessionCommands.Table.Find(_arguments[0]) : null;
+        _skipped = _completeArguments > 0 ? SessionCommands.Table.Find(_arguments[.._completeArguments]) : null;
         _arguments = [];
         HeldBytes = 0;
     }

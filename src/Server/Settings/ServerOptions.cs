@@ -1,6 +1,5 @@
 using System.Net;
 using Diststore.Server.Access;
-using Diststore.Server.Limits;
 
 namespace Diststore.Server.Settings;
 
@@ -11,7 +10,7 @@ public sealed class ServerOptions
     public const string AnyHost = "*";
 
     /// <summary>The upper bound of <see cref="MaxChangeStreams"/>.</summary>
-    public const int MaxStreamsUpperBound = MemoryLimiter.MaxWaiting;
+    public const int MaxStreamsUpperBound = 100_000;
 
     internal const string Localhost = "localhost";
 
@@ -61,12 +60,6 @@ public sealed class ServerOptions
     /// </summary>
     public int MaxChangeStreams { get; set; } = 1000;
 
-    /// <summary>
-    /// The maximum memory for the changes that change streams are sending, in bytes; default 64 MiB. At the limit the
-    /// slowest streams are ended. A single page can exceed the limit.
-    /// </summary>
-    public long MaxWatchedBytes { get; set; } = 64L << 20;
-
     /// <summary>True if requests need an access token.</summary>
     internal bool HasTokens => Tokens.Count > 0 || TokensFile is not null;
 
@@ -81,19 +74,8 @@ public sealed class ServerOptions
     /// <summary>The maximum time for which a running listing retries while the node is busy.</summary>
     internal TimeSpan NodeListingRetryTime { get; set; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>
-    /// The time for which a change stream may hold a page of changes while other streams wait for memory.
-    /// </summary>
-    internal TimeSpan ChangeHoldGrace { get; set; } = TimeSpan.FromSeconds(1);
-
-    /// <summary>The maximum time for which a change stream waits for memory.</summary>
-    internal TimeSpan ChangeMemoryTimeout { get; set; } = TimeSpan.FromSeconds(10);
-
     /// <summary>The maximum time between two messages of a change stream.</summary>
     internal TimeSpan ChangeHeartbeat { get; set; } = TimeSpan.FromSeconds(10);
-
-    /// <summary>The time after which a change stream is ended if its client reads nothing.</summary>
-    internal TimeSpan ChangeReadTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>The maximum time for which a change stream continues without a response from the primary.</summary>
     internal TimeSpan ChangeSourceTimeout { get; set; } = TimeSpan.FromSeconds(30);

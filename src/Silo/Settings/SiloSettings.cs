@@ -2,8 +2,6 @@ using System.Globalization;
 using System.Net;
 using System.Text;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Nodes;
-using Diststore.Core.Paxos;
 using Diststore.Core.Replication;
 using Diststore.Redis;
 using Diststore.Server.Connections.Cluster;

@@ -1,4 +1,3 @@
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage;
 

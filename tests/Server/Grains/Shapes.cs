@@ -4,7 +4,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes.Discovery;
 using Diststore.Grains;
 using Diststore.Redis;
-using Diststore.Redis.Types;
 using Diststore.Storage;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Serialization;

@@ -6,13 +6,9 @@ using Diststore.Tests.Common;
 namespace Diststore.Server.Tests.Http;
 
 /// <summary>The reserved memory grows with the received bytes.</summary>
-public sealed class BudgetedBufferTests : IDisposable
+public sealed class BudgetedBufferTests
 {
     private const int Max = 8 << 20;
-
-    private readonly MemoryLimiter _memory = new(4 * Max, new TestTime());
-
-    public void Dispose() => _memory.Dispose();
 
     [Theory]
     [InlineData(null)]
@@ -20,21 +16,21 @@ public sealed class BudgetedBufferTests : IDisposable
     [InlineData(4L << 20)]
     public void The_first_segment_grows(long? expected)
     {
-        using MemoryLease lease = _memory.OpenForBody(expected);
-        using var buffer = new BudgetedBuffer(lease, Max, expected);
+        ClientAccount account = NewAccount();
+        using var buffer = new BudgetedBuffer(account, Max, expected);
         var reserved = new List<long>();
         for (int i = 0; i < 60_000; i++)
         {
             Assert.Equal(BufferResult.Done, buffer.Append([(byte)i]));
-            if (reserved.LastOrDefault() != lease.HeldBytes)
+            if (reserved.LastOrDefault() != account.HeldBytes)
             {
-                reserved.Add(lease.HeldBytes);
+                reserved.Add(account.HeldBytes);
             }
         }
 
         Assert.Equal([4096, 8192, 16_384, 32_768, expected == 60_000 ? 60_000 : 65_536], reserved);
         Assert.Equal(Enumerable.Range(0, 60_000).Select(static i => (byte)i), buffer.ToArray());
-        Assert.Equal(60_000, lease.HeldBytes);
+        Assert.Equal(60_000, account.HeldBytes);
     }
 
     [Fact]
@@ -42,10 +38,10 @@ public sealed class BudgetedBufferTests : IDisposable
     {
         foreach (int length in new[] { 1, 100, 60_000 })
         {
-            using MemoryLease lease = _memory.OpenForBody(length);
-            using var buffer = new BudgetedBuffer(lease, Max, length);
+            ClientAccount account = NewAccount();
+            using var buffer = new BudgetedBuffer(account, Max, length);
             Assert.Equal(BufferResult.Done, buffer.Append(new byte[length]));
-            Assert.Equal(length, lease.HeldBytes);
+            Assert.Equal(length, account.HeldBytes);
             Assert.Equal(length, buffer.ToArray().Length);
             Assert.Same(buffer.ToArray(), buffer.ToArray());
             Assert.Equal(BufferResult.TooLong, buffer.Append([1]));
@@ -67,22 +63,24 @@ public sealed class BudgetedBufferTests : IDisposable
                     };
                     byte[] all = new byte[length];
                     new Random(length).NextBytes(all);
-                    using MemoryLease lease = _memory.OpenForBody(expected);
-                    using var buffer = new BudgetedBuffer(lease, Max, expected);
+                    ClientAccount account = NewAccount();
+                    using var buffer = new BudgetedBuffer(account, Max, expected);
                     int at = 0;
                     foreach (int piece in pieces)
                     {
                         Assert.Equal(BufferResult.Done, buffer.Append(all.AsSpan(at, piece)));
                         at += piece;
                         Assert.InRange(
-                            lease.HeldBytes,
+                            account.HeldBytes,
                             at,
-                            Math.Min(Math.Max(2 * at, BudgetedBuffer.FirstBytes), at + MemoryLimiter.StepBytes)
+                            Math.Min(Math.Max(2 * at, BudgetedBuffer.FirstBytes), at + BudgetedBuffer.SegmentBytes)
                         );
                     }
 
                     Assert.Equal(all, buffer.ToArray());
-                    Assert.Equal(length, lease.HeldBytes);
+                    Assert.Equal(length, account.HeldBytes);
                 }
             );
+
+    private static ClientAccount NewAccount() => new(new MemoryBudget(4 * Max, new TestTime()), static _ => { });
 }

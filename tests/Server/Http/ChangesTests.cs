@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Text;
 using System.Text.Json;
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
@@ -305,9 +306,8 @@ public sealed class ChangesTests : IAsyncLifetime
     [Fact]
     public async Task A_client_that_does_not_read_is_disconnected()
     {
-        await using TestServer server = await TestServer.StartAsync(static options =>
-            options.ChangeReadTimeout = TimeSpan.FromMilliseconds(500)
-        );
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(time: time);
         byte[] value = new byte[1 << 20];
         int asked = 0;
         server.Store.Changes = query =>
@@ -322,11 +322,13 @@ public sealed class ChangesTests : IAsyncLifetime
         using var client = new TcpClient { ReceiveBufferSize = 4096 };
         await client.ConnectAsync(IPAddress.Loopback, server.Port);
         await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes("GET /v1/changes HTTP/1.1\r\nHost: x\r\n\r\n"));
-        Assert.Contains(
-            "read nothing",
-            await server.Log.FirstAsync(1001).WaitAsync(Deadline),
-            StringComparison.Ordinal
-        );
+        Task<string> logged = server.Log.FirstAsync(1042);
+        await Eventually.TrueAsync(() =>
+        {
+            time.FireAll(ClientAccount.MaxStall);
+            return logged.IsCompleted;
+        });
+        Assert.Contains("no progress", await logged, StringComparison.Ordinal);
         Assert.InRange(asked, 1, 50);
         int sent = asked;
         await Assert.ThrowsAnyAsync<IOException>(async () =>

@@ -2,7 +2,6 @@ using System.Text;
 using System.Text.Json;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis.Types;
-using Diststore.Server.Formats;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.Http;

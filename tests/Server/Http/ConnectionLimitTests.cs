@@ -3,7 +3,6 @@ using Diststore.Server.Connections;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging.Abstractions;
 using ReadResult = System.IO.Pipelines.ReadResult;
 
@@ -19,11 +18,11 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task A_connection_counts_until_the_last_response_is_read_or_times_out()
     {
-        using var limit = new ConnectionLimit(10, _time, NullLogger.Instance);
+        using var limit = NewLimit(10);
         await using var connection = new Connection();
         Task served = limit.ServeAsync(connection, static _ => Task.CompletedTask);
         Assert.True(connection.HasCompletedOutput);
-        _time.AdvanceSeconds((int)ClientProgress.ReadTimeout.TotalSeconds - 1);
+        _time.AdvanceSeconds((int)ClientAccount.MaxStall.TotalSeconds - 1);
         Assert.Equal((1, false), (limit.Count, connection.ConnectionClosed.IsCancellationRequested));
         _time.AdvanceSeconds(1);
         await served.WaitAsync(Deadline);
@@ -33,16 +32,17 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task A_connection_whose_client_reads_nothing_can_be_replaced()
     {
-        using var limit = new ConnectionLimit(1, _time, NullLogger.Instance);
+        using var limit = NewLimit(1);
         await using var unread = new Connection();
         Task served = limit.ServeAsync(unread, connection =>
         {
             TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
             tracked.IsAuthenticated = true;
             Assert.True(tracked.TryBeginRequest());
-            return tracked.Progress.WaitForReaderAsync(new ValueTask<FlushResult>(unread.Flush.Task)).AsTask();
+            tracked.Account.Sending.BeginWait();
+            return unread.Flush.Task;
         });
-        _time.AdvanceSeconds((int)ClientProgress.StallThreshold.TotalSeconds - 1);
+        _time.AdvanceSeconds((int)ClientAccount.StallThreshold.TotalSeconds - 1);
         Assert.False(await TryEnterAsync(limit));
         _time.AdvanceSeconds(1);
         Assert.True(await TryEnterAsync(limit));
@@ -54,7 +54,7 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task A_connection_whose_body_is_late_can_be_replaced()
     {
-        using var limit = new ConnectionLimit(1, _time, NullLogger.Instance);
+        using var limit = NewLimit(1);
         await using var slow = new Connection();
         TrackedConnection tracked = null!;
         Task served = limit.ServeAsync(slow, connection =>
@@ -64,28 +64,17 @@ public sealed class ConnectionLimitTests
             Assert.True(tracked.TryBeginRequest());
             return slow.Flush.Task;
         });
-        int timeout = (int)ClientProgress.StallThreshold.TotalSeconds;
-        tracked.Progress.BeginWaitingForBody();
-        _time.AdvanceSeconds(timeout - 1);
-
-        // Early bytes count only up to now.
-        tracked.Progress.OnBodyReceived(100 * MemoryLimiter.MinBytesPerSecond);
-        for (int second = 0; second < 3 * timeout; second++)
-        {
-            Assert.False(await TryEnterAsync(limit));
-            _time.AdvanceSeconds(1);
-            tracked.Progress.OnBodyReceived(MemoryLimiter.MinBytesPerSecond);
-        }
+        int timeout = (int)ClientAccount.StallThreshold.TotalSeconds;
 
         // Few bytes are not enough to keep the connection.
         for (int second = 0; second < timeout; second++)
         {
             Assert.False(await TryEnterAsync(limit));
+            tracked.Account.Receiving.BeginWait();
             _time.AdvanceSeconds(1);
-            tracked.Progress.OnBodyReceived(100);
+            tracked.Account.Receiving.EndWait();
         }
 
-        _time.AdvanceSeconds(1);
         Assert.True(await TryEnterAsync(limit));
         Assert.True(slow.ConnectionClosed.WaitHandle.WaitOne(Deadline));
         slow.Flush.SetResult(default);
@@ -93,42 +82,33 @@ public sealed class ConnectionLimitTests
     }
 
     [Fact]
-    public async Task An_HTTP_2_connection_can_be_replaced_when_all_its_requests_stall()
+    public async Task An_idle_connection_is_replaced_before_a_stalled_one()
     {
-        using var limit = new ConnectionLimit(1, _time, NullLogger.Instance);
-        await using var connection = new Connection();
-        Task served = limit.ServeAsync(connection, _ => connection.Flush.Task);
-        TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
-        (tracked.IsAuthenticated, tracked.Http2) = (true, new Http2Requests(new HttpScheduler(), _time));
-        ClientProgress[] clients = [await BeginAsync(), await BeginAsync()];
-        clients[0].BeginWaitingForBody();
-        _time.AdvanceSeconds((int)ClientProgress.StallThreshold.TotalSeconds);
-        Assert.False(await TryEnterAsync(limit));
-        clients[1].BeginWaitingForBody();
-        Assert.False(await TryEnterAsync(limit));
-        _time.AdvanceSeconds((int)ClientProgress.StallThreshold.TotalSeconds);
+        var budget = new MemoryBudget(1 << 20, _time);
+        using var limit = new ConnectionLimit(2, budget, _time, NullLogger.Instance);
+        await using var stalled = new Connection();
+        await using var idle = new Connection();
+        Task served = limit.ServeAsync(stalled, _ => stalled.Flush.Task);
+        TrackedConnection tracked = stalled.Features.Get<TrackedConnection>()!;
+        tracked.IsAuthenticated = true;
+        Assert.True(tracked.TryBeginRequest() && tracked.Account.TryReserve(100_000));
+        tracked.Account.Sending.BeginWait();
+        _time.AdvanceSeconds(10);
+        Task replaced = limit.ServeAsync(idle, static _ => Task.CompletedTask);
+        idle.Features.Get<TrackedConnection>()!.IsAuthenticated = true;
         Assert.True(await TryEnterAsync(limit));
-        connection.Flush.SetResult(default);
-        await served.WaitAsync(Deadline);
+        Assert.False(tracked.Account.HasEnded);
 
-        // Begins a request that lasts as long as the connection.
-        async Task<ClientProgress> BeginAsync()
-        {
-            var begun = new TaskCompletionSource<ClientProgress>(TaskCreationOptions.RunContinuationsAsynchronously);
-            _ = tracked.Http2.ServeAsync(new DefaultHttpContext(), context =>
-            {
-                Assert.True(tracked.TryBeginRequest());
-                begun.SetResult(context.Features.Get<ClientProgress>()!);
-                return connection.Flush.Task;
-            });
-            return await begun.Task.WaitAsync(Deadline);
-        }
+        stalled.Abort(new ConnectionAbortedException());
+        stalled.Flush.SetResult(default);
+        await Task.WhenAll(served, replaced).WaitAsync(Deadline);
+        Assert.Equal(0, budget.ReservedBytes);
     }
 
     [Fact]
     public async Task A_connection_is_idle_when_its_last_request_has_ended()
     {
-        using var limit = new ConnectionLimit(1, _time, NullLogger.Instance);
+        using var limit = NewLimit(1);
         await using var connection = new Connection();
         Task served = limit.ServeAsync(connection, _ => connection.Flush.Task);
         TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
@@ -146,7 +126,7 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task Connections_without_a_valid_token_are_replaced_first()
     {
-        using var limit = new ConnectionLimit(3, _time, NullLogger.Instance);
+        using var limit = NewLimit(3);
         await using Connection idle = new(),
             busy = new(),
             unknown = new();
@@ -165,6 +145,7 @@ public sealed class ConnectionLimitTests
             }),
         ];
         Assert.True(await TryEnterAsync(limit));
+        Assert.True(unknown.ConnectionClosed.WaitHandle.WaitOne(Deadline));
         Assert.Equal(
             [false, false, true],
             new[] { idle, busy, unknown }.Select(static one => one.ConnectionClosed.IsCancellationRequested)
@@ -182,7 +163,7 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task Clients_can_read_their_last_responses_when_the_host_stops()
     {
-        using var limit = new ConnectionLimit(3, _time, NullLogger.Instance);
+        using var limit = NewLimit(3);
         await using var connection = new Connection();
         Task served = limit.ServeAsync(connection, _ => connection.Flush.Task);
         limit.OnStopping();
@@ -208,6 +189,8 @@ public sealed class ConnectionLimitTests
             .WaitAsync(Deadline);
         return isServed;
     }
+
+    private ConnectionLimit NewLimit(int max) => new(max, new MemoryBudget(1 << 20, _time), _time, NullLogger.Instance);
 
     // Stays open after its last request until it is aborted, like a connection whose client reads nothing.
     private sealed class Connection : DefaultConnectionContext

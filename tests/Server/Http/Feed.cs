@@ -28,7 +28,7 @@ internal static class Feed
         return answer;
     }
 
-    /// <summary>Returns all lines of a stream that is not live.</summary>
+    /// <summary>Returns all lines of a stream that is not live, except heartbeats.</summary>
     public static async Task<JsonElement[]> LinesAsync(TestServer server, string target)
     {
         using HttpResponseMessage answer = await OpenAsync(server, target);
@@ -36,7 +36,8 @@ internal static class Feed
         return
         [
             .. text.Split('\n', StringSplitOptions.RemoveEmptyEntries)
-                .Select(static line => JsonDocument.Parse(line).RootElement),
+                .Select(static line => JsonDocument.Parse(line).RootElement)
+                .Where(static line => line.EnumerateObject().Any(static member => member.Name != "id")),
         ];
     }
 

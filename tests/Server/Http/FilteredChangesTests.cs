@@ -1,9 +1,10 @@
 using System.Collections.Concurrent;
 using System.Text.Json;
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Connections;
 using Diststore.Server.Http.Changes;
-using Diststore.Server.Settings;
 using Diststore.Tests.Common.Http;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Server.Tests.Http;
 
@@ -188,88 +189,23 @@ public sealed class FilteredChangesTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Only_watchers_with_the_same_filter_share_a_read()
+    public async Task Only_watchers_with_the_same_filter_and_format_share_a_read()
     {
         var store = new FakeStore();
-        var feed = new ChangeFeed(store, new ServerOptions(), TimeProvider.System, CancellationToken.None);
-        using var ends = new CancellationTokenSource();
+        var feed = new ChangeFeed(store, new HttpScheduler(2), NullLogger.Instance, CancellationToken.None);
+        var query = new ChangesQuery(ResumeToken.Start, Deadline, ChangeFilter.OfPrefix("a"));
+        Task<FeedPage>[] reads =
+        [
+            feed.ReadAsync(query, ChangeFormat.Lines),
+            feed.ReadAsync(query, ChangeFormat.Lines),
+            feed.ReadAsync(query, ChangeFormat.Events),
+            feed.ReadAsync(query with { Filter = ChangeFilter.OfKey("a") }, ChangeFormat.Lines),
+            feed.ReadAsync(query with { Filter = default }, ChangeFormat.Lines),
+        ];
         store.Change(new Entry("a", [1], null, new LogPosition(1, 1)));
-        store.Change(new Entry("b", [1], null, new LogPosition(1, 2)));
-        var asked = new ConcurrentQueue<ChangeFilter>();
-        store.Changes = query =>
-        {
-            asked.Enqueue(query.Filter);
-            return null;
-        };
-
-        Assert.Equal(["a"], await KeysAsync(ChangeFilter.OfPrefix("a")));
-        Assert.Equal(["a"], await KeysAsync(ChangeFilter.OfPrefix("a")));
-        Assert.Equal(["b"], await KeysAsync(ChangeFilter.OfKey("b")));
-        Assert.Equal(["a", "b"], await KeysAsync(default));
-        Assert.Equal(["a"], await KeysAsync(ChangeFilter.OfPrefix("a")));
-        Assert.Equal([ChangeFilter.OfPrefix("a"), ChangeFilter.OfKey("b"), default], asked);
-
-        async Task<string[]> KeysAsync(ChangeFilter filter)
-        {
-            FeedPage? page = await feed.ReadAsync(
-                new ChangeWatcher(ends, filter),
-                ResumeToken.Start,
-                TimeSpan.Zero,
-                Timeout.InfiniteTimeSpan,
-                CancellationToken.None
-            );
-            return [.. page!.Result.Entries.Select(static entry => entry.Key)];
-        }
-    }
-
-    [Fact]
-    public async Task A_filtered_watcher_at_the_end_waits_without_reserved_memory()
-    {
-        var store = new FakeStore();
-        var feed = new ChangeFeed(store, new ServerOptions(), TimeProvider.System, CancellationToken.None);
-        using var ends = new CancellationTokenSource();
-        var narrow = new ChangeWatcher(ends, ChangeFilter.OfPrefix("a"));
-        var source = new ChangeSource(store, feed, narrow, new LogPosition(1, 1), ends.Token);
-        for (int i = 1; i <= 3; i++)
-        {
-            store.Change(new Entry($"b{i}", [1], null, new LogPosition(1, i)));
-        }
-
-        FeedPage? first = await source.ReadAsync(TimeSpan.Zero, Timeout.InfiniteTimeSpan);
-        Assert.Equal((0, new LogPosition(1, 3)), (first!.Result.Count, first.Result.Through));
-        Assert.True(source.TryAdvance(first.Result.Through));
-
-        store.Change(new Entry("b4", [1], null, new LogPosition(1, 4)));
-        var wide = new ChangeWatcher(ends);
-        FeedPage? all = await feed.ReadAsync(
-            wide,
-            ResumeToken.Start,
-            TimeSpan.Zero,
-            Timeout.InfiniteTimeSpan,
-            ends.Token
-        );
-        Assert.Equal(4, all!.Result.Count);
-        feed.Release(wide);
-        long held = feed.Bytes;
-        var asked = new ConcurrentQueue<(long Since, TimeSpan Wait, long Room)>();
-        store.Changes = query =>
-        {
-            asked.Enqueue((query.Since.Position.Sequence, query.Wait, feed.Bytes));
-            return new ChangesResult(
-                ChangesOutcome.Page,
-                [],
-                FakeStore.Name,
-                Through: new LogPosition(1, 4),
-                ReadAt: new LogPosition(1, 4)
-            );
-        };
-
-        await source.ReadAsync(ChangesQuery.MaxWait, Timeout.InfiniteTimeSpan);
-
-        // A read without a wait would be repeated for each batch.
-        (long since, TimeSpan wait, long room) = Assert.Single(asked);
-        Assert.Equal((3, ChangesQuery.MaxWait), (since, wait));
-        Assert.InRange(room, 0, held);
+        FeedPage[] pages = await Task.WhenAll(reads);
+        Assert.Same(pages[0], pages[1]);
+        Assert.Equal(4, pages.Distinct().Count());
     }
 
     private void PutSome()

@@ -40,13 +40,13 @@ public sealed class HttpsTests : IDisposable
     public async Task Values_of_any_size_are_written_and_read(SslProtocols protocol)
     {
         await using TestServer server = await TestServer.StartAsync(certificates: _folder.Open());
-        using HttpClient client = _authority.Client(server, HttpVersion.Version11, protocol);
+        using HttpClient client = _authority.Client(server, protocol);
         foreach (int size in new[] { 0, 1, 100_000, 4 << 20 })
         {
             byte[] value = new byte[size];
             new Random(size).NextBytes(value);
             using HttpResponseMessage written = await client.PutAsync($"/v1/kv/{size}", new ByteArrayContent(value));
-            Assert.Equal(HttpStatusCode.Created, written.StatusCode);
+            Assert.Equal((HttpStatusCode.Created, HttpVersion.Version11), (written.StatusCode, written.Version));
             Assert.Equal(value, await client.GetByteArrayAsync($"/v1/kv/{size}"));
         }
     }
@@ -82,7 +82,7 @@ public sealed class HttpsTests : IDisposable
             time: _time,
             certificates: _folder.Open(time: _time)
         );
-        using HttpClient client = _authority.Client(server, HttpVersion.Version11);
+        using HttpClient client = _authority.Client(server);
         Assert.Contains("diststore_certificate_outdated{", await MetricAsync("_outdated"), StringComparison.Ordinal);
         Assert.EndsWith(" 0", await MetricAsync("_outdated"), StringComparison.Ordinal);
         Assert.Contains(

@@ -19,7 +19,7 @@ public sealed class InFlightTests : IAsyncLifetime
     private readonly TestTime _time = new();
     private readonly List<TcpClient> _clients = [];
     private TestServer _server = null!;
-    private MemoryLimiter _memory = null!;
+    private MemoryBudget _memory = null!;
 
     public async Task InitializeAsync()
     {
@@ -27,7 +27,7 @@ public sealed class InFlightTests : IAsyncLifetime
             options => (options.MaxValueBytes, options.MaxBytesInFlight) = (2 * Unit, 8 * Unit),
             _time
         );
-        _memory = _server.Services.GetRequiredService<MemoryLimiter>();
+        _memory = _server.Services.GetRequiredService<MemoryBudget>();
     }
 
     public async Task DisposeAsync()
@@ -62,55 +62,26 @@ public sealed class InFlightTests : IAsyncLifetime
                 )
         );
         await Eventually.TrueAsync(() => _memory.ReservedBytes > Unit, () => $"{_memory.ReservedBytes} taken");
-        Assert.InRange(_memory.ReservedBytes, 0, 4 * Unit);
+        Assert.InRange(_memory.ReservedBytes, 0, 8 * Unit);
 
-        // Memory suffices for at most four. The others get 503.
+        // Memory suffices for at most eight. The others get 503.
         await Eventually.TrueAsync(
-            () => slow.Count(static stream => stream.Socket.Available > 0) >= 8,
+            () => slow.Count(static stream => stream.Socket.Available > 0) >= 4,
             static () => "too few were refused"
         );
         Answer[] busy = [.. (await Task.WhenAll(slow.Select(stream => TryReadAsync(stream)))).OfType<Answer>()];
-        Assert.InRange(busy.Length, 8, 11);
+        Assert.InRange(busy.Length, 4, 11);
         Assert.All(busy, answer => Assert.Equal((503, "1"), (answer.Status, answer.Header("Retry-After"))));
         Assert.All(busy, answer => Assert.Contains("nothing was done", answer.Body, StringComparison.Ordinal));
 
         // Short bodies, reads and routes without memory still work.
-        Assert.Equal(201, (await _server.SendAsync("PUT", "/v1/kv/short", body: new string('s', 60_000))).Status);
+        Assert.Equal(201, (await _server.SendAsync("PUT", "/v1/kv/short", body: new string('s', 30_000))).Status);
         Assert.Equal(200, (await _server.SendAsync("GET", "/v1/kv/short")).Status);
         Assert.Equal(200, (await _server.SendAsync("GET", "/openapi/v1.json")).Status);
         Assert.DoesNotContain("k", _server.Store.Replicated.Keys);
 
         await EndSlowAsync();
-        await Eventually.TrueAsync(
-            () => _memory.ReservedBytes == 0,
-            () => $"{_memory.ReservedBytes} of slow bodies are still held"
-        );
         Assert.Equal(201, (await _server.SendAsync("PUT", "/v1/kv/long", body: new string('l', 2 * Unit))).Status);
-    }
-
-    [Fact]
-    public async Task A_slow_body_returns_408()
-    {
-        NetworkStream slow = await SendAsync(
-            $"PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nContent-Length: {2 * Unit}\r\n\r\n{new string('v', Unit)}"
-        );
-        await Eventually.TrueAsync(() => _memory.ReservedBytes >= Unit, () => $"{_memory.ReservedBytes} taken");
-        _time.AdvanceSeconds(600);
-        using MemoryLease others = _memory.Open(MemoryUse.Response);
-        Assert.True(others.TryAcquire(4 * Unit));
-        Task<Answer> ended = Answer.ReadAsync(slow);
-        await Eventually.TrueAsync(
-            () =>
-            {
-                _time.AdvanceSeconds(1); // the period starts when the server begins to wait for more of the body
-                return ended.IsCompleted;
-            },
-            () => "the slow body is still waited for"
-        );
-        Answer answer = await ended;
-        Assert.Equal(408, answer.Status);
-        Assert.Contains("nothing was done", answer.Body, StringComparison.Ordinal);
-        await Eventually.TrueAsync(() => _memory.ReservedBytes == 4 * Unit, () => $"{_memory.ReservedBytes} taken");
     }
 
     [Fact]
@@ -122,27 +93,14 @@ public sealed class InFlightTests : IAsyncLifetime
             Enumerable.Range(0, 12).Select(async _ => await SendAsync("GET /get/long HTTP/1.1\r\nHost: x\r\n\r\n"))
         );
         Assert.All(slow, stream => Assert.True(stream.CanRead));
-        // The memory for responses suffices for two. Each takes less than two units.
-        await Eventually.TrueAsync(() => _memory.ReservedBytes > 2 * Unit, () => $"{_memory.ReservedBytes} taken");
-        Assert.InRange(_memory.ReservedBytes, 0, 4 * Unit);
+        // The memory suffices for four. Each takes less than two units.
+        await Eventually.TrueAsync(() => _memory.ReservedBytes > 6 * Unit, () => $"{_memory.ReservedBytes} taken");
+        Assert.InRange(_memory.ReservedBytes, 0, 8 * Unit);
         Assert.Equal(200, (await _server.SendAsync("GET", "/get/short")).Status);
-        Task<Answer> asked = _server.SendAsync("GET", "/get/long");
-        await Eventually.TrueAsync(
-            () =>
-            {
-                _time.AdvanceSeconds(1); // a read waits up to a second for memory
-                return asked.IsCompleted;
-            },
-            () => "it is neither answered nor refused"
-        );
-        Answer refused = await asked;
+        Answer refused = await _server.SendAsync("GET", "/get/long");
         Assert.Equal(503, refused.Status);
         Assert.Null(refused.Header("ETag"));
         await EndSlowAsync();
-        await Eventually.TrueAsync(
-            () => _memory.ReservedBytes == 0,
-            () => $"{_memory.ReservedBytes} of slow readers are still held"
-        );
         Assert.Equal(200, (await _server.SendAsync("GET", "/get/long")).Status);
     }
 
@@ -154,18 +112,7 @@ public sealed class InFlightTests : IAsyncLifetime
         string many = string.Concat(Enumerable.Repeat("GET /get/k HTTP/1.1\r\nHost: x\r\n\r\n", 1000));
         await SendAsync(many, waits: false);
         await Eventually.TrueAsync(() => _memory.ReservedBytes > 0, () => "nothing waits");
-        using MemoryLease others = _memory.Open(MemoryUse.LargeBody);
-        Assert.True(others.TryAcquire(4 * Unit));
-
-        // The buffers may still accept data, so advance the clock until nothing is sent any more.
-        await Eventually.TrueAsync(
-            () =>
-            {
-                _time.AdvanceSeconds(1);
-                return _memory.ReservedBytes == 4 * Unit;
-            },
-            () => $"{_memory.ReservedBytes} taken"
-        );
+        await EndSlowAsync();
     }
 
     [Fact]
@@ -300,8 +247,7 @@ public sealed class InFlightTests : IAsyncLifetime
             await stream.WriteAsync("PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nv"u8.ToArray());
         }
 
-        var memory = server.Services.GetRequiredService<MemoryLimiter>();
-        await Eventually.TrueAsync(() => memory.ReservedBytes == 9, () => $"{memory.ReservedBytes} taken");
+        await Eventually.TrueAsync(() => limit.CountBusy() == 3);
         Assert.True(await IsRefusedAsync(server.Port));
         foreach (NetworkStream stream in new[] { idle[0], idle[2], fresh })
         {
@@ -324,15 +270,16 @@ public sealed class InFlightTests : IAsyncLifetime
         }
     }
 
-    // Makes all stalled clients slow and causes a rejection, so that they are disconnected. The connections of clients
-    // that read nothing have timed out by then.
-    private async Task EndSlowAsync()
-    {
-        await Task.Run(() => _time.AdvanceSeconds(1200));
-        using MemoryLease more = _memory.Open(MemoryUse.Response);
-        _ = more.TryAcquire(_memory.MaxBytes);
-        await Task.Run(() => _time.AdvanceSeconds(1));
-    }
+    // The buffers may still accept data, so the clock advances until all waits have timed out.
+    private Task EndSlowAsync() =>
+        Eventually.TrueAsync(
+            () =>
+            {
+                _time.AdvanceSeconds((int)ClientAccount.MaxStall.TotalSeconds);
+                return _memory.ReservedBytes == 0;
+            },
+            () => $"{_memory.ReservedBytes} bytes of slow clients are still held"
+        );
 
     // Sends requests and reads nothing until the server stops reading.
     private async Task FillAsync(TestServer server, TestTime time, string request)

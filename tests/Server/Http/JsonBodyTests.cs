@@ -179,18 +179,15 @@ public sealed class JsonBodyTests
     [InlineData("{\"conditions\":[{\"key\":\"k\",\"value\":\"QUFBQUFBQQ==\"}]}")]
     public void Values_of_a_transaction_have_a_limit_and_count_for_the_memory_limit(string json)
     {
-        using var memory = new MemoryLimiter(1 << 20, new TestTime());
+        var memory = new MemoryBudget(1 << 20, new TestTime());
         byte[] body = Encoding.UTF8.GetBytes(json);
-        using (MemoryLease lease = memory.Open(MemoryUse.SmallBody))
-        {
-            Assert.Null(TransactionBody.Read(body, MaxValueBytes + 1, lease, out _));
-            Assert.InRange(lease.HeldBytes, MaxValueBytes + 1, body.Length);
-            Assert.Equal(413, TransactionBody.Read(body, MaxValueBytes, lease, out _)!.Status);
-        }
+        var account = new ClientAccount(memory, static _ => { });
+        Assert.Null(TransactionBody.Read(body, MaxValueBytes + 1, account, out _));
+        Assert.InRange(account.HeldBytes, MaxValueBytes + 1, body.Length);
+        Assert.Equal(413, TransactionBody.Read(body, MaxValueBytes, account, out _)!.Status);
 
-        using MemoryLease others = memory.Open(MemoryUse.LargeBody),
-            none = memory.Open(MemoryUse.SmallBody);
-        Assert.True(others.TryAcquire(memory.MaxBytes));
+        memory.Occupy(memory.MaxBytes);
+        ClientAccount none = memory.Occupy(0);
         Assert.Equal(ProblemType.Busy, TransactionBody.Read(body, MaxValueBytes + 1, none, out _)!.Type);
     }
 

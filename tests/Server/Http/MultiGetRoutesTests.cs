@@ -261,7 +261,7 @@ public sealed class MultiGetRoutesTests : IAsyncLifetime
     [Fact]
     public async Task A_large_response_reserves_and_releases_its_memory()
     {
-        MemoryLimiter memory = _server.Services.GetRequiredService<MemoryLimiter>();
+        MemoryBudget memory = _server.Services.GetRequiredService<MemoryBudget>();
         byte[] value = new byte[8 << 20];
         Random.Shared.NextBytes(value);
         string awkward = string.Concat(Enumerable.Repeat("\"\\\u0001ü", 200)); // each character needs more than one byte
@@ -289,12 +289,12 @@ public sealed class MultiGetRoutesTests : IAsyncLifetime
             );
         }
 
-        using MemoryLease others = memory.Open(MemoryUse.Response);
-        Assert.True(others.TryAcquire((memory.MaxBytes / 2) - value.Length));
+        await Eventually.TrueAsync(() => memory.ReservedBytes == 0);
+        memory.Occupy(memory.MaxBytes - value.Length);
         Answer refused = await _server.SendAsync("POST", "/v1/read", Json, "{\"keys\":[\"a\",\"b\"]}");
         Assert.Equal(503, refused.Status);
         Assert.Contains("urn:diststore:problem:busy", refused.Body, StringComparison.Ordinal);
-        Assert.Equal(others.HeldBytes, memory.ReservedBytes);
+        Assert.Equal(memory.MaxBytes - value.Length, memory.ReservedBytes);
     }
 
     [Fact]

@@ -174,9 +174,9 @@ public sealed class NodeKeysTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Each_page_reserves_and_releases_its_memory()
+    public async Task A_listing_reserves_and_releases_its_memory()
     {
-        var memory = _server.Services.GetRequiredService<MemoryLimiter>();
+        var memory = _server.Services.GetRequiredService<MemoryBudget>();
         var held = new ConcurrentQueue<long>();
         _server.Store.Keys = (_, after) =>
         {
@@ -185,72 +185,34 @@ public sealed class NodeKeysTests : IAsyncLifetime
                 ? new KeysResult(KeysOutcome.Page, ["a"], "a", "n1")
                 : new KeysResult(KeysOutcome.Page, ["b"], null, "n1");
         };
-        using MemoryLease others = memory.Open(MemoryUse.Response);
-        Assert.True(others.TryAcquire(memory.MaxBytes / 2));
-
-        // Two of three wait for memory and count as open, so the last one is rejected.
-        List<Task<HttpResponseMessage>> listings =
-        [
-            .. Enumerable.Range(0, 3).Select(_ => _server.Client.GetAsync("/list")),
-        ];
-        Task<HttpResponseMessage> refused = await Task.WhenAny(listings).WaitAsync(Deadline);
-        Assert.Equal(HttpStatusCode.ServiceUnavailable, (await refused).StatusCode);
+        ClientAccount others = memory.Occupy(memory.MaxBytes);
+        Assert.Equal(503, (await _server.SendAsync("GET", "/list")).Status);
         Assert.Empty(held);
-        others.Dispose();
-        listings.Remove(refused);
-        foreach (Task<HttpResponseMessage> listing in listings)
-        {
-            using HttpResponseMessage answer = await listing.WaitAsync(Deadline);
-            Assert.Equal("a\nb\n", await answer.Content.ReadAsStringAsync());
-        }
-
-        Assert.All(held, bytes => Assert.InRange(bytes, 3 << 20, 6 << 20));
-        await Eventually.TrueAsync(() => IsTakenAsync(memory, 0));
+        others.Reset();
+        Assert.Equal("a\nb\n", await _server.Client.GetStringAsync("/list").WaitAsync(Deadline));
+        Assert.All(held, bytes => Assert.Equal((3 << 20) - ClientAccount.FreeBytes, bytes));
+        await Eventually.TrueAsync(() => memory.ReservedBytes == 0);
     }
 
     [Fact]
     public async Task Slow_readers_of_a_listing_are_disconnected_while_memory_is_scarce()
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(
-            options => options.ChangeReadTimeout = TimeSpan.FromHours(1),
-            time
-        );
-        var memory = server.Services.GetRequiredService<MemoryLimiter>();
+        await using TestServer server = await TestServer.StartAsync(time: time);
+        var memory = server.Services.GetRequiredService<MemoryBudget>();
         var connections = server.Services.GetRequiredService<ConnectionLimit>();
         string[] page = [.. Enumerable.Range(0, 1000).Select(static i => $"{i:D1000}")];
         server.Store.Keys = (_, _) => new KeysResult(KeysOutcome.Page, page, page[^1], "n1");
         using TcpClient client = await OpenAsync(server.Port);
 
         // The client reads nothing, so the listing stalls when the system's buffers are full.
-        long? stalledSince = null;
-        await Eventually.TrueAsync(async () =>
+        memory.Occupy(memory.MaxBytes - memory.ReservedBytes);
+        await Eventually.TrueAsync(() =>
         {
-            await Task.Run(() => time.AdvanceSeconds(1));
-            await Task.Delay(TimeSpan.FromMilliseconds(20), TimeProvider.System); // there is no event to wait for
-            return (stalledSince = connections.OpenConnections.Single().Progress.StalledSince) is not null;
+            time.Advance(TimeSpan.FromSeconds(1)); // fires no deadline
+            return memory.Occupy(0).TryReserve(1);
         });
-        Assert.Equal(3 << 20, memory.ReservedBytes);
-
-        long half = memory.MaxBytes / 2;
-        using MemoryLease others = memory.Open(MemoryUse.LargeBody);
-        Assert.True(others.TryAcquire(half));
-        await Eventually.TrueAsync(async () =>
-        {
-            stalledSince = connections.OpenConnections.SingleOrDefault()?.Progress.StalledSince ?? stalledSince;
-            await Task.Run(() => time.AdvanceSeconds(1));
-            return await IsTakenAsync(memory, half) && connections.Count == 0;
-        });
-        Assert.True(
-            time.GetElapsedTime(stalledSince!.Value) < ClientProgress.ReadTimeout,
-            "while memory is free, the client has more time"
-        );
-    }
-
-    private static async Task<bool> IsTakenAsync(MemoryLimiter memory, long bytes)
-    {
-        await Task.Delay(TimeSpan.FromMilliseconds(20), TimeProvider.System); // there is no event to wait for
-        return memory.ReservedBytes == bytes;
+        await Eventually.TrueAsync(() => connections.Count == 0);
     }
 
     private Task<TcpClient> OpenAsync() => OpenAsync(_server.Port);

@@ -13,11 +13,10 @@ internal static class TlsClients
 {
     public static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
-    /// <summary>Creates a client for one version of HTTP.</summary>
+    /// <summary>Creates a client that would prefer HTTP/2.</summary>
     public static HttpClient Client(
         this TrialAuthority authority,
         TestServer server,
-        Version version,
         SslProtocols protocol = SslProtocols.None
     )
     {
@@ -26,23 +25,22 @@ internal static class TlsClients
         return new HttpClient(new SocketsHttpHandler { UseProxy = false, SslOptions = options })
         {
             BaseAddress = new Uri($"https://localhost:{server.Port}"),
-            DefaultRequestVersion = version,
-            DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
+            DefaultRequestVersion = HttpVersion.Version20,
+            DefaultVersionPolicy = HttpVersionPolicy.RequestVersionOrLower,
             Timeout = Deadline,
         };
     }
 
-    /// <summary>Opens a connection and offers the protocols; by default only HTTP/1.1.</summary>
+    /// <summary>Opens a connection for HTTP/1.1.</summary>
     public static async Task<SslStream> ConnectAsync(
         this TrialAuthority authority,
         TestServer server,
-        X509Certificate2? own = null,
-        params SslApplicationProtocol[] protocols
+        X509Certificate2? own = null
     )
     {
         var stream = new SslStream((await OpenAsync(server)).GetStream());
         SslClientAuthenticationOptions options = Trusting(authority);
-        options.ApplicationProtocols = protocols.Length > 0 ? [.. protocols] : [SslApplicationProtocol.Http11];
+        options.ApplicationProtocols = [SslApplicationProtocol.Http11];
         options.ClientCertificateContext = own is null
             ? null
             : SslStreamCertificateContext.Create(own, null, offline: true);

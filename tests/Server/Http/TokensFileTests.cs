@@ -4,6 +4,7 @@ using System.Runtime.Versioning;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Access;
+using Diststore.Server.Connections;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
@@ -192,34 +193,7 @@ public sealed class TokensFileTests : IDisposable
         _time.AdvanceSeconds(2);
 
         // A backup holds no memory, but this one never ends by itself.
-        var memory = server.Services.GetRequiredService<MemoryLimiter>();
-        await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} taken");
-        await Assert.ThrowsAnyAsync<IOException>(() => body.CopyToAsync(Stream.Null).WaitAsync(Deadline));
-    }
-
-    [Fact]
-    public async Task Revoking_a_token_aborts_a_response_that_waited_for_memory()
-    {
-        await using TestServer server = await StartAsync();
-        server.Store.Change(new Entry("long", new byte[32 << 20], null, new LogPosition(1, 1)));
-        var memory = server.Services.GetRequiredService<MemoryLimiter>();
-        using MemoryLease others = memory.Open(MemoryUse.Response);
-        Assert.True(others.TryAcquire(memory.MaxBytes / 2));
-        int timers = _time.TimersSet;
-        using var request = new HttpRequestMessage(HttpMethod.Post, "/v1/read");
-        request.Headers.Add("Authorization", "Bearer one");
-        request.Content = new StringContent("""{"keys":["long"]}""", null, "application/json");
-        Task<HttpResponseMessage> sending = server.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
-        await Eventually.TrueAsync(
-            () => _time.TimersSet > timers,
-            static () => "the response does not wait for memory"
-        );
-        others.Dispose();
-        using HttpResponseMessage answer = await sending.WaitAsync(Deadline);
-        using Stream body = await answer.Content.ReadAsStreamAsync();
-        Assert.Equal(1, await body.ReadAsync(new byte[1]));
-        _folder.Replace(Line("bob", "read", "two"));
-        _time.AdvanceSeconds(2);
+        var memory = server.Services.GetRequiredService<MemoryBudget>();
         await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} taken");
         await Assert.ThrowsAnyAsync<IOException>(() => body.CopyToAsync(Stream.Null).WaitAsync(Deadline));
     }
@@ -237,13 +211,14 @@ public sealed class TokensFileTests : IDisposable
             .WriteAsync(
                 "PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer one\r\nContent-Length: 2\r\n\r\nv"u8.ToArray()
             );
-        var memory = server.Services.GetRequiredService<MemoryLimiter>();
-        await Eventually.TrueAsync(() => memory.ReservedBytes == 2, () => $"{memory.ReservedBytes} taken");
+        var memory = server.Services.GetRequiredService<MemoryBudget>();
+        var connections = server.Services.GetRequiredService<ConnectionLimit>();
+        await Eventually.TrueAsync(() => connections.OpenConnections.Any(static open => open.Account.HeldBytes == 2));
         using HttpResponseMessage unread = await Feed.OpenAsync(server, "/v1/kv/long", ("Authorization", "Bearer one"));
         await Eventually.TrueAsync(() => memory.ReservedBytes > 32 << 20, () => $"{memory.ReservedBytes} taken");
         _folder.Replace(Line("ann", "write", "two"));
         _time.AdvanceSeconds(2);
-        await Eventually.TrueAsync(() => memory.ReservedBytes == 2, () => $"{memory.ReservedBytes} taken");
+        await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} taken");
         await writer.GetStream().WriteAsync("v"u8.ToArray());
         Assert.Equal(201, (await Answer.ReadAsync(writer.GetStream())).Status);
     }

@@ -27,6 +27,17 @@ public sealed class VerbTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_body_of_unknown_length_is_refused_where_none_belongs()
+    {
+        Assert.Equal(201, (await _server.SendAsync("PUT", "/v1/kv/k", body: "v")).Status);
+        Answer answer = await _server.SendAsync(
+            "DELETE /v1/kv/k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nv\r\n0\r\n\r\n"
+        );
+        Assert.Equal(400, answer.Status);
+        Assert.Contains("k", _server.Store.Replicated.Keys);
+    }
+
+    [Fact]
     public async Task Who_has_another_token_has_keys_of_its_own()
     {
         await using TestServer server = await TestServer.StartAsync(static options =>

@@ -1,12 +1,14 @@
-using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Connections;
 using Diststore.Server.Http.Changes;
-using Diststore.Server.Settings;
+using Diststore.Server.Limits;
+using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Server.Tests.Http;
 
@@ -20,7 +22,7 @@ public sealed class WatchersTests
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(180);
 
     [Fact]
-    public async Task A_thousand_watchers_cost_one_read_per_position()
+    public async Task A_thousand_watchers_share_their_reads()
     {
         await using TestServer server = await TestServer.StartAsync();
         var opened = new HttpResponseMessage[Watchers];
@@ -39,7 +41,6 @@ public sealed class WatchersTests
                 opened.Select(static async answer => new StreamReader(await answer.Content.ReadAsStreamAsync()))
             ),
         ];
-        var clock = Stopwatch.StartNew();
         for (int post = 1; post <= Posts; post++)
         {
             server.Store.Change(new Entry($"k{post}", new byte[ValueBytes], null, new LogPosition(1, post)));
@@ -50,8 +51,8 @@ public sealed class WatchersTests
 
         Assert.Equal(Posts, server.Store.ChangeReads.Count);
 
-        // On a busy machine, a page can expire each second before all watchers have read it.
-        Assert.InRange(server.Store.ChangeReads.Values.Sum(), Posts, (2 * Posts) + (int)clock.Elapsed.TotalSeconds);
+        // A watcher that is late for a read begins another one.
+        Assert.InRange(server.Store.ChangeReads.Values.Sum(), Posts, 10 * Posts);
         Array.ForEach(opened, static answer => answer.Dispose());
     }
 
@@ -61,13 +62,11 @@ public sealed class WatchersTests
         const int Slow = 8,
             Quick = 4,
             Changes = 60;
-        await using TestServer server = await TestServer.StartAsync(options =>
-        {
-            options.MaxWatchedBytes = 16 << 20;
-            options.ChangeHoldGrace = TimeSpan.FromMilliseconds(300);
-            options.ChangeReadTimeout = Deadline; // must not end the streams here
-            options.ChangeMemoryTimeout = Deadline;
-        });
+        var time = new TestTime { HasSystemTimers = true };
+        await using TestServer server = await TestServer.StartAsync(
+            static options => options.MaxBytesInFlight = 16 << 20,
+            time
+        );
         byte[] value = new byte[1 << 20];
         server.Store.Changes = query =>
             query.Since.Position.Sequence >= Changes
@@ -76,11 +75,23 @@ public sealed class WatchersTests
         TcpClient[] slow = await Task.WhenAll(Enumerable.Range(1, Slow).Select(since => OpenAsync(server.Port, since)));
 
         // The slow watchers use all memory, each with a different page.
-        string log = await server.Log.FirstAsync(1003).WaitAsync(Deadline);
-        Assert.Contains("it held a page", log, StringComparison.Ordinal);
-        int[] got = await Task.WhenAll(Enumerable.Range(0, Quick).Select(_ => CountAsync(server, Changes)))
-            .WaitAsync(Deadline);
-        Assert.All(got, count => Assert.Equal(Changes, count));
+        Task<string> logged = server.Log.FirstAsync(1042);
+        await Eventually.TrueAsync(() =>
+        {
+            time.AdvanceSeconds(1);
+            return logged.IsCompleted;
+        });
+        Assert.Contains("need its memory", await logged, StringComparison.Ordinal);
+        Task<int[]> got = Task.WhenAll(Enumerable.Range(0, Quick).Select(_ => CountAsync(server, Changes)));
+        await Eventually.TrueAsync(
+            () =>
+            {
+                time.Advance(TimeSpan.FromMilliseconds(200));
+                return got.IsCompleted;
+            },
+            static () => "changes are missing"
+        );
+        Assert.All(await got, count => Assert.Equal(Changes, count));
 
         // The stream of an evicted watcher breaks off.
         await (await Task.WhenAny(slow.Select(UntilCutAsync)).WaitAsync(Deadline));
@@ -89,73 +100,12 @@ public sealed class WatchersTests
         Entry At(long sequence) => new($"k{sequence}", value, null, new LogPosition(1, sequence));
     }
 
-    [Theory]
-    [InlineData(50, 1 << 20, 12 << 20)]
-    [InlineData(20, 3 << 20, 24 << 20)] // larger than a usual page
-    public async Task The_memory_of_pages_is_limited(int streams, int valueBytes, int maxBytes)
-    {
-        var store = new FakeStore
-        {
-            Changes = query => new ChangesResult(
-                ChangesOutcome.Page,
-                [new Entry("k", new byte[valueBytes], null, new LogPosition(1, query.Since.Position.Sequence + 1))],
-                "n1"
-            ),
-        };
-        var options = new ServerOptions
-        {
-            MaxWatchedBytes = maxBytes,
-            ChangeHoldGrace = TimeSpan.FromMilliseconds(100),
-            ChangeMemoryTimeout = Deadline,
-        };
-        using var stopping = new CancellationTokenSource();
-        var feed = new ChangeFeed(store, options, TimeProvider.System, stopping.Token);
-        var all = new TaskCompletionSource();
-        long most = 0;
-        int got = 0,
-            letGo = 0;
-        await Task.WhenAll(Enumerable.Range(0, streams).Select(HoldAsync)).WaitAsync(Deadline);
-        Assert.InRange(most, valueBytes, maxBytes);
-        Assert.InRange(letGo, streams / 2, streams - 1);
-
-        // Each holds its page until others need the memory.
-        async Task HoldAsync(int i)
-        {
-            using var ends = new CancellationTokenSource();
-            var watcher = new ChangeWatcher(ends);
-            var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            await using CancellationTokenRegistration registration = ends.Token.Register(ended.SetResult);
-            FeedPage? page = await feed.ReadAsync(
-                watcher,
-                new LogPosition(1, i),
-                TimeSpan.Zero,
-                Timeout.InfiniteTimeSpan,
-                CancellationToken.None
-            );
-            Assert.Equal(i + 1, page!.Result.Entries.Single().Version.Sequence);
-            Assert.Equal(1, (await page.FormatAsync(ChangeFormat.Lines)).Count);
-            lock (all)
-            {
-                most = Math.Max(most, feed.Bytes);
-                if (++got == streams)
-                {
-                    all.SetResult();
-                }
-            }
-
-            await Task.WhenAny(all.Task, ended.Task);
-            feed.Release(watcher);
-            Interlocked.Add(ref letGo, watcher.IsEvicted ? 1 : 0);
-        }
-    }
-
     [Fact]
     public async Task An_empty_result_is_never_older_than_its_request()
     {
         var store = new FakeStore();
-        var feed = new ChangeFeed(store, new ServerOptions(), TimeProvider.System, CancellationToken.None);
-        using var ends = new CancellationTokenSource();
-        var early = new TaskCompletionSource();
+        var feed = new ChangeFeed(store, new HttpScheduler(2), NullLogger.Instance, CancellationToken.None);
+        var early = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var answer = new TaskCompletionSource<FeedPage?>();
         int asked = 0;
         store.Changes = query =>
@@ -170,44 +120,15 @@ public sealed class WatchersTests
 
             return null;
         };
-        Task<FeedPage?> first = Task.Run(() => Read(new ChangeWatcher(ends)));
+        Task<FeedPage> first = Read();
         await early.Task.WaitAsync(Deadline);
         store.Change(new Entry("k", [1], null, new LogPosition(1, 1)));
-        Task<FeedPage?> second = Read(new ChangeWatcher(ends));
+        Task<FeedPage> second = Read();
         answer.SetResult(null);
-        Assert.Empty((await first.WaitAsync(Deadline))!.Result.Entries);
-        Assert.Single((await second.WaitAsync(Deadline))!.Result.Entries);
+        Assert.True((await first.WaitAsync(Deadline)).IsEmpty);
+        Assert.False((await second.WaitAsync(Deadline)).IsEmpty);
 
-        Task<FeedPage?> Read(ChangeWatcher watcher) =>
-            feed.ReadAsync(watcher, LogPosition.Zero, TimeSpan.Zero, Timeout.InfiniteTimeSpan, ends.Token).AsTask();
-    }
-
-    [Fact]
-    public async Task A_long_poll_without_changes_releases_its_memory()
-    {
-        var ahead = new LogPosition(1, 999_999_999);
-        var waits = new List<TimeSpan>();
-        var store = new FakeStore();
-        var feed = new ChangeFeed(store, new ServerOptions(), TimeProvider.System, CancellationToken.None);
-        using var ends = new CancellationTokenSource();
-        store.Change(new Entry("k", [1], null, new LogPosition(3, 100)));
-        var watcher = new ChangeWatcher(ends);
-        Assert.Single((await ReadAsync(LogPosition.Zero))!.Result.Entries);
-        feed.Release(watcher);
-        long held = feed.Bytes;
-        long whileWaiting = -1;
-        store.Changes = query =>
-        {
-            waits.Add(query.Wait);
-            whileWaiting = feed.Bytes;
-            return new ChangesResult(ChangesOutcome.Page, [], "n1");
-        };
-        Assert.Empty((await ReadAsync(ahead))!.Result.Entries);
-        Assert.Equal([TimeSpan.Zero, ChangesQuery.MaxWait], waits);
-        Assert.InRange(whileWaiting, 0, held);
-
-        Task<FeedPage?> ReadAsync(LogPosition since) =>
-            feed.ReadAsync(watcher, since, ChangesQuery.MaxWait, Timeout.InfiniteTimeSpan, ends.Token).AsTask();
+        Task<FeedPage> Read() => feed.ReadAsync(new ChangesQuery(ResumeToken.Start, TimeSpan.Zero), ChangeFormat.Lines);
     }
 
     [Fact]
@@ -246,44 +167,33 @@ public sealed class WatchersTests
             server.Client.GetStringAsync(new Uri("/v1/changes", UriKind.Relative)).WaitAsync(Deadline)
         );
         await server.Log.FirstAsync(1000).WaitAsync(Deadline);
-        Assert.False(server.Log.FirstAsync(1001).IsCompleted, "no watcher was dropped");
+        Assert.False(server.Log.FirstAsync(1042).IsCompleted, "no watcher was dropped");
     }
 
     [Fact]
-    public async Task Reads_without_watchers_leave_the_queue()
+    public async Task A_watcher_without_memory_pauses_for_any_time_and_loses_nothing()
     {
-        var options = new ServerOptions
+        var time = new TestTime { HasSystemTimers = true };
+        await using TestServer server = await TestServer.StartAsync(time: time);
+        var memory = server.Services.GetRequiredService<MemoryBudget>();
+        ClientAccount others = memory.Occupy(memory.MaxBytes);
+        server.Store.Change(new Entry("k", new byte[100_000], null, new LogPosition(1, 2)));
+        using HttpResponseMessage answer = await Feed.OpenAsync(server, "/v1/changes?since=1-1");
+        using var reader = new StreamReader(await answer.Content.ReadAsStreamAsync());
+        time.AdvanceSeconds(20);
+        Assert.Equal("""{"id":"1-1"}""", await NextAsync(reader).WaitAsync(Deadline));
+        Task<string> heartbeat = NextAsync(reader);
+        await Eventually.TrueAsync(() =>
         {
-            MaxWatchedBytes = ChangePageCache.BytesPerRead,
-            ChangeHoldGrace = Deadline,
-            ChangeMemoryTimeout = Deadline,
-        };
-        var store = new FakeStore();
-        var feed = new ChangeFeed(store, options, TimeProvider.System, CancellationToken.None);
-        using var ends = new CancellationTokenSource();
-        using var gone = new CancellationTokenSource();
-        var asked = new ConcurrentQueue<LogPosition>();
-        store.Changes = query =>
-        {
-            asked.Enqueue(query.Since.Position);
-            return null;
-        };
-        store.Change(new Entry("k", [1], null, new LogPosition(1, 100)));
-        var holder = new ChangeWatcher(ends);
-        Assert.NotNull(await ReadAsync(holder, 1, ends.Token));
-        Task<FeedPage?> second = ReadAsync(new ChangeWatcher(gone), 2, gone.Token);
-        Task<FeedPage?> third = ReadAsync(new ChangeWatcher(ends), 3, ends.Token);
-        Assert.False(second.IsCompleted || third.IsCompleted);
-        await gone.CancelAsync();
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => second.WaitAsync(Deadline));
+            time.AdvanceSeconds(11);
+            return heartbeat.IsCompleted;
+        });
+        Assert.Equal(1, server.Store.ChangeReads.Values.Sum());
 
-        // Memory suffices for one read at a time. Reads are served in order.
-        feed.Release(holder);
-        Assert.Single((await third.WaitAsync(Deadline))!.Result.Entries);
-        Assert.Equal([1L, 3L], asked.Select(static since => since.Sequence));
-
-        Task<FeedPage?> ReadAsync(ChangeWatcher watcher, long since, CancellationToken ended) =>
-            feed.ReadAsync(watcher, new LogPosition(1, since), TimeSpan.Zero, Timeout.InfiniteTimeSpan, ended).AsTask();
+        others.Reset();
+        string? change = await Feed.LineAsync(reader, static line => line != """{"id":"1-1"}""");
+        Assert.StartsWith("""{"id":"1-2","key":"k",""", change, StringComparison.Ordinal);
+        await Eventually.TrueAsync(() => memory.ReservedBytes == 0);
     }
 
     private static async Task<TcpClient> OpenAsync(int port, int since)

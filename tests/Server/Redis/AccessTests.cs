@@ -142,6 +142,23 @@ public sealed class AccessTests : IDisposable
         );
     }
 
+    [Theory]
+    [InlineData("EVAL", "AUTH s|EVAL redis.call('del','shop/a') 0")]
+    [InlineData("EXEC", "AUTH s|MULTI|EVAL redis.call('del','shop/a') 0|EXEC")]
+    public async Task The_audit_log_has_a_key_that_a_script_did_not_declare(string route, string commands)
+    {
+        await using TestServer server = await StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await server.RunElsewhereAsync("SET shop/a 1");
+
+        await client.SendAsync(commands.Split('|'));
+
+        Assert.Contains(
+            $"token=shop address=127.0.0.1 method=REDIS route={route} key=shop/a outcome=OK",
+            server.Log.AllOf(Served)
+        );
+    }
+
     [Fact]
     public async Task A_token_limits_channels_broadcasts_and_scripts_too()
     {

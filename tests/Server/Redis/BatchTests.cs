@@ -210,7 +210,7 @@ public sealed class BatchTests
     {
         WaitingWrite run = Evaluate(Run("EVAL redis.call('mset','a','x','b','x') 1 a"))[0];
 
-        Assert.Equal([new KeyVersion("b", _entries["b"].Version)], run.Evaluation!.Pipelines![0].OtherChanges!);
+        Assert.Equal(["b"], run.Evaluation!.Pipelines![0].Results[0].OtherKeys!);
     }
 
     [Fact]

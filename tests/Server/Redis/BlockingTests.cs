@@ -3,7 +3,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Redis.Commands;
 using Diststore.Server.Connections;
 using Diststore.Server.Redis.Cluster;
-using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Microsoft.Extensions.DependencyInjection;

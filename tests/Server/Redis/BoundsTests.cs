@@ -126,7 +126,7 @@ public sealed class BoundsTests
     {
         const long Limit = 16 * MiB;
         await using TestServer server = await TestServer.StartAsync(static options => options.MaxBytesInFlight = Limit);
-        MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
+        MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         using Wire client = await server.ConnectAsync();
         await client.SendAsync($"SET large {new string('x', MiB)}", "SET small 1");
         Wire[] hostile = await Task.WhenAll(
@@ -155,7 +155,7 @@ public sealed class BoundsTests
         );
 
         // The buffers of the system are full, and further replies and commands wait in the node.
-        MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
+        MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         await Eventually.TrueAsync(() => memory.ReservedBytes > MiB * 0.9, () => $"{memory.ReservedBytes} bytes");
 
         for (int i = 0; i < 10_000; i++)

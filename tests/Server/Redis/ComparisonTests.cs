@@ -1,6 +1,5 @@
 using System.Text.RegularExpressions;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Tests.Common.Redis;
@@ -105,12 +104,14 @@ public sealed class ComparisonTests
     public void The_random_commands_include_every_command_for_data()
     {
         IEnumerable<string> drawn = RandomCommands.Forms.SelectMany(static form => form.Split(' ')[0].Split(':', '|'));
-        IEnumerable<string> all = CommandTable
-            .Data.All.Where(static info =>
-                info.Evaluate is not null && info.Kind != CommandKind.Script && info.Keys != KeySpec.None
+        IEnumerable<string> all = DataCommands
+            .Table.All.SelectMany(static row => row.Subcommands?.All ?? [row])
+            .OfType<CommandInfo>()
+            .Where(static info =>
+                info.Evaluate is not null && !info.Has(CommandFlags.Script) && info.Keys != KeySpec.None
             )
             .Where(static info => info.BlocksWith is null) // a draw would wait on an empty key
-            .Select(static info => info.Name);
+            .Select(static info => info.Name.Split('|')[0]);
 
         // These two describe how a value is stored, which differs from Redis.
         Assert.Equal(["memory", "object"], all.Except(drawn, StringComparer.OrdinalIgnoreCase).Order());

@@ -1,6 +1,5 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Replication;
 using Diststore.Redis.Commands;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;

@@ -1,7 +1,7 @@
+using System.Net;
 using System.Text;
-using Diststore.Redis.Commands;
+using Diststore.Server.Redis;
 using Diststore.Server.Redis.Cluster;
-using Diststore.Server.Redis.Handlers;
 using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Server.Tests.Redis;
@@ -9,46 +9,37 @@ namespace Diststore.Server.Tests.Redis;
 /// <summary>A client of RESP3 with a session, but without a connection.</summary>
 internal sealed class FakeListener : IClient
 {
-    private readonly Session _session;
+    private readonly Dispatcher _dispatcher;
     private Failure? _failure; // of the last command
+    private bool _isAborted;
 
     public FakeListener(Backend backend)
     {
-        _session = new Session(backend, this, readsCopies: false);
-        _session.Replies.Protocol = 3;
+        var address = new IPEndPoint(IPAddress.Loopback, 6379);
+        var peer = new Peer(address, address, Disconnect: () => _isAborted = true, CancellationToken.None);
+        Session = new Session(backend, this, peer, readsCopies: false);
+        Session.Replies.Protocol = 3;
+        _dispatcher = new Dispatcher(Session);
     }
 
-    public PushCommands Commands => _session.Pushes;
+    public Session Session { get; }
 
     public int MaxReplyBytes { get; set; } = int.MaxValue;
 
-    public bool IsDisconnected { get; private set; }
-
-    public string Address => "";
-
-    public string LocalAddress => "";
-
-    public string UserName => "";
-
-    public long ReceivedAt => 0;
-
-    public Rights Rights => Rights.Write;
-
-    public string AllowedKeyPrefix => "";
-
-    public bool RequiresToken => false;
-
-    public CancellationToken Disconnected => CancellationToken.None;
+    public bool IsDisconnected => _isAborted || Session.IsClosing;
 
     /// <summary>Executes a command, and returns its replies with spaces for their line ends.</summary>
     public async Task<string> AskAsync(string command)
     {
-        _session.Add(new RespRequest(Array.ConvertAll(command.Split(' '), Encoding.Latin1.GetBytes), command.Length));
-        while (_session.HasCommands)
+        _dispatcher.Add(
+            new RespRequest(Array.ConvertAll(command.Split(' '), Encoding.Latin1.GetBytes), command.Length)
+        );
+        while (_dispatcher.HasCommands)
         {
-            await _session.ExecuteAsync();
+            await _dispatcher.ExecuteAsync();
         }
 
+        Session.HasFailed = false;
         return TakeReplies();
     }
 
@@ -62,34 +53,22 @@ internal sealed class FakeListener : IClient
     /// <summary>Returns the waiting pushes, with spaces for their line ends.</summary>
     public string TakePushes()
     {
-        Commands.Mailbox.MoveTo(_session.Replies, int.MaxValue);
+        _dispatcher.TakePushes(int.MaxValue);
         return TakeReplies();
     }
 
-    public bool TryHoldReplies(int totalBytes) => totalBytes <= MaxReplyBytes;
+    public User? Authenticate(string name, string? token) => new(name, Prefix: "", Rights.Write);
 
-    public bool TryHoldCommands(int totalBytes) => true;
+    public bool TryHold(int furtherBytes, bool isWriteDone = false) =>
+        isWriteDone || Session.Replies.Length + furtherBytes <= MaxReplyBytes;
 
     public bool TryBecomeSubscriber() => true;
 
-    public void Disconnect() => IsDisconnected = true;
+    public void Report(QueuedCommand command) => _failure = command.Failure;
 
-    public ValueTask YieldAsync() => default;
-
-    public bool TryAuthenticate(string name, string token) => throw new NotSupportedException();
-
-    public void LogOut() => throw new NotSupportedException();
-
-    public void OnCommand(CommandInfo info, string[] keys, Failure? failure, bool isForwarded) => _failure = failure;
-
-    public void OnSetupFailed(string error) { }
-
-    public Task<bool> WaitWhileBlockedAsync(Task wakeUp) => throw new NotSupportedException();
+    public Task<bool> WaitAsync(Task task) => throw new NotSupportedException();
 
     public Task<bool> ConfirmRepliesAsync() => throw new NotSupportedException();
 
-    public void TakeArrivedCommands() { }
-
-    private string TakeReplies() =>
-        Encoding.Latin1.GetString(_session.Replies.Take()).ReplaceLineEndings(" ").TrimEnd();
+    private string TakeReplies() => Encoding.Latin1.GetString(Session.Replies.Take()).ReplaceLineEndings(" ").TrimEnd();
 }

@@ -1,10 +1,8 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
-using Diststore.Redis.Types;
 using Diststore.Server.Limits;
 using Diststore.Server.Redis.Cluster;
-using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Microsoft.Extensions.DependencyInjection;
@@ -82,8 +80,7 @@ public sealed class FlushTests
         );
         await FillAsync(server.Node, "redis/1/", 0, 8 * Page);
         await server.Node.WriteAsync(new Write("large", new byte[200_000]));
-        using MemoryLease others = server.Services.GetRequiredService<MemoryLimiter>().Open(MemoryUse.SmallBody);
-        Assert.True(others.TryGrowTo(MaxBytes / 2));
+        server.Services.GetRequiredService<MemoryBudget>().Occupy(MaxBytes / 2);
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync("GET large", "SELECT 1", "FLUSHDB", "INCR 07999", "SADD 07998 a");

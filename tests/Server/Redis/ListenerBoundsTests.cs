@@ -1,5 +1,3 @@
-using Diststore.Core.Model.Entries;
-using Diststore.Redis.Commands;
 using Diststore.Server.Redis.PubSub;
 using Diststore.Server.Redis.Sessions;
 
@@ -28,8 +26,9 @@ public sealed class ListenerBoundsTests
         Assert.Equal("OOM this process has too many subscriptions", await other.ExecuteAsync($"SUBSCRIBE {Name(0)}"));
         await greedy.ExecuteAsync($"UNSUBSCRIBE {Name(1)}");
 
-        Assert.Null(await other.ExecuteAsync($"SUBSCRIBE {Name(0)}"));
-        Assert.False(greedy.IsDisconnected || other.IsDisconnected);
+        var next = new FakeListener(_backend);
+        Assert.Null(await next.ExecuteAsync($"SUBSCRIBE {Name(0)}"));
+        Assert.Equal((false, true, false), (greedy.IsDisconnected, other.IsDisconnected, next.IsDisconnected));
     }
 
     [Fact]
@@ -38,14 +37,14 @@ public sealed class ListenerBoundsTests
         FakeListener greedy = new(_backend),
             modest = new(_backend);
         await Task.WhenAll(greedy.ExecuteAsync("CLIENT TRACKING ON"), modest.ExecuteAsync("CLIENT TRACKING ON"));
-        _backend.Tracker.Track(modest.Commands.Tracking!, [Name(0)]);
-        _backend.Tracker.Track(greedy.Commands.Tracking!, Names(1, NamesIn64MiB - 1));
+        _backend.Tracker.Track(modest.Session.Tracking!, [Name(0)]);
+        _backend.Tracker.Track(greedy.Session.Tracking!, Names(1, NamesIn64MiB - 1));
         Assert.Equal("", greedy.TakePushes());
 
-        _backend.Tracker.Track(modest.Commands.Tracking!, [Name(1)]);
+        _backend.Tracker.Track(modest.Session.Tracking!, [Name(1)]);
         Assert.Equal((">2 $10 invalidate _", ""), (greedy.TakePushes(), modest.TakePushes()));
 
-        _backend.Tracker.OnWritten(new ClientCommand([], [Name(0), Name(1)]));
+        _backend.Tracker.OnWritten([Name(0), Name(1)]);
         Assert.Equal(
             ("", $"{InvalidationOf(Name(0))} {InvalidationOf(Name(1))}"),
             (greedy.TakePushes(), modest.TakePushes())
@@ -65,7 +64,7 @@ public sealed class ListenerBoundsTests
 
         string? error = await refused.ExecuteAsync($"CLIENT TRACKING ON BCAST PREFIX {Name(0)} PREFIX {Name(1)}");
 
-        Assert.Equal(("OOM this process tracks too many prefixes", null), (error, refused.Commands.Tracking));
+        Assert.Equal(("OOM this process tracks too many prefixes", null), (error, refused.Session.Tracking));
         Assert.Null(await next.ExecuteAsync($"CLIENT TRACKING ON BCAST PREFIX {Name(0)}"));
     }
 
@@ -81,12 +80,12 @@ public sealed class ListenerBoundsTests
         }
 
         string? error = await client.ExecuteAsync(
-            $"CLIENT TRACKING ON BCAST PREFIX {Name(NamesIn256KiB)} REDIRECT {subscriber.Commands.Mailbox.SessionId}"
+            $"CLIENT TRACKING ON BCAST PREFIX {Name(NamesIn256KiB)} REDIRECT {subscriber.Session.Id}"
         );
 
         Assert.Equal(
             ("OOM this process tracks too many prefixes", 0),
-            (error, client.Commands.Tracking!.RedirectSessionId)
+            (error, client.Session.Tracking!.RedirectSessionId)
         );
     }
 

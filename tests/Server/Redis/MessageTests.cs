@@ -198,7 +198,7 @@ public sealed class MessageTests
     public async Task A_subscriber_that_does_not_read_is_disconnected_at_its_bound_and_others_get_all()
     {
         await using TestServer server = await TestServer.StartAsync();
-        MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
+        MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         using Wire stuck = await server.ConnectAsync(),
             reader = await server.ConnectAsync(),
             publisher = await server.ConnectAsync();

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Text;
-using Diststore.Core.Model.Entries;
 using Diststore.Redis.Commands;
 using Diststore.Server.Access;
 using Diststore.Server.Redis.Cluster;
@@ -98,7 +97,7 @@ public sealed class MonitoringTests
         await UntilAsync(admin, "INFO clients", "blocked_clients:1");
 
         Assert.Matches(
-            "^id=1 .* flags=N .* cmd=client .*\nid=2 .* name=worker .* flags=b db=2 .* cmd=blpop .*\n"
+            "^id=1 .* flags=N .* cmd=client[|]list .*\nid=2 .* name=worker .* flags=b db=2 .* cmd=blpop .*\n"
                 + "id=3 .* flags=P db=0 sub=1 psub=0 .*\n$",
             await admin.AskAsync("CLIENT LIST")
         );
@@ -166,14 +165,13 @@ public sealed class MonitoringTests
     {
         Backend backend = new FakeCluster().Backend;
         var client = new FakeListener(backend);
-        var session = new Session(backend, client, readsCopies: false);
         byte[] value = Encoding.ASCII.GetBytes(new string('v', 10_000));
         var command = new ClientCommand(["RPUSH"u8.ToArray(), .. Enumerable.Repeat(value, 1000)], Keys: []);
 
         for (int i = 0; i < 200; i++)
         {
-            backend.SlowLog.OnEvaluated(session, command, SlowLog.MinTime);
-            backend.SlowLog.OnEvaluated(session, command, SlowLog.MinTime / 2);
+            backend.SlowLog.OnEvaluated(client.Session, command, SlowLog.MinTime);
+            backend.SlowLog.OnEvaluated(client.Session, command, SlowLog.MinTime / 2);
         }
 
         Assert.Equal($":{SlowLog.MaxEntries}", await client.AskAsync("SLOWLOG LEN"));

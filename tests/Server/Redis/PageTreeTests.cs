@@ -4,7 +4,6 @@ using Diststore.Core.Model.Stores;
 using Diststore.Redis;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
-using Diststore.Server.Formats;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -5,12 +5,11 @@ using System.Security.Cryptography.X509Certificates;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Replication;
 using Diststore.Redis.Commands;
+using Diststore.Server.Access;
 using Diststore.Server.Connections;
-using Diststore.Server.Redis;
 using Diststore.Server.Redis.Cluster;
-using Diststore.Server.Redis.Sessions;
+using Diststore.Server.Tests.Http;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 using Diststore.Tests.Common.Redis;
@@ -65,7 +64,7 @@ public sealed class ReceiptTests
         await server.RunElsewhereAsync("BZMPOP 0 1 z MIN COUNT 2", attemptId: "0/a");
         await client.AskAsync("ZADD z 7 a");
 
-        await server.Backend.Receipts.SettleAsync("0/a", hasArrived: Task.FromResult(false));
+        await server.Backend.Pops.AckOrRequeueAsync("0/a", isTakenOver: Task.FromResult(false));
 
         Assert.Equal("[b 2 a 7]", await client.AskAsync("ZRANGE z 0 -1 WITHSCORES"));
         Assert.Contains("z has the member again", Assert.Single(server.Log.AllOf(Dropped)), StringComparison.Ordinal);
@@ -83,7 +82,7 @@ public sealed class ReceiptTests
         await server.RunElsewhereAsync("BZMPOP 0 1 z MIN COUNT 1000000", attemptId: "0/a");
         Assert.Equal($":{count - expected}", await client.AskAsync("ZCARD z"));
 
-        await server.Backend.Receipts.SettleAsync("0/a", hasArrived: Task.FromResult(false));
+        await server.Backend.Pops.AckOrRequeueAsync("0/a", isTakenOver: Task.FromResult(false));
         Assert.Equal($":{count}", await client.AskAsync("ZCARD z"));
     }
 
@@ -196,8 +195,8 @@ public sealed class ReceiptTests
                 await other.AskAsync($"CLIENT KILL ID {id}");
                 break;
             default:
-                time.Advance(worker == "works" ? Acknowledgements.HoldTime : 2 * Acknowledgements.HoldTime);
-                time.FireAll(Acknowledgements.HoldTime);
+                time.Advance(worker == "works" ? PopDelivery.HoldTime : 2 * PopDelivery.HoldTime);
+                time.FireAll(PopDelivery.HoldTime);
                 break;
         }
 
@@ -241,7 +240,7 @@ public sealed class ReceiptTests
                     await WaitUntilHeldAsync(time);
                     break;
                 case "work":
-                    await time.FireAsync(Acknowledgements.HoldTime);
+                    await time.FireAsync(PopDelivery.HoldTime);
                     await WaitUntilSettledAsync(server, time);
                     break;
                 case "disconnect":
@@ -250,7 +249,7 @@ public sealed class ReceiptTests
                     time.Advance(Tick);
                     break;
                 case "idle":
-                    time.Advance(2 * Acknowledgements.HoldTime);
+                    time.Advance(2 * PopDelivery.HoldTime);
                     break;
                 default:
                     worker.Dispose();
@@ -273,11 +272,137 @@ public sealed class ReceiptTests
         await worker.AskAsync("BLPOP k 0");
         await Eventually.TrueAsync(() => time.HasTimer(Tick));
 
-        time.Advance(2 * Acknowledgements.HoldTime);
+        time.Advance(2 * PopDelivery.HoldTime);
         worker.Dispose();
 
         await WaitUntilSettledAsync(server, time);
         Assert.Equal("[a]", await producer.AskAsync("LRANGE k 0 -1"));
+    }
+
+    [Fact, Trait("Category", "long")]
+    public async Task No_job_returns_while_its_reply_is_on_its_way_to_a_worker_that_reads_nothing_for_12_seconds()
+    {
+        const int Jobs = 200;
+        string job = new('x', 200_000);
+        int extended = 0;
+        var time = new TestTime();
+        var nodeTime = new TestTime { HasSystemTimers = true };
+        await using TestServer server = await TestServer.StartAsync(
+            portTime: time,
+            nodeTime: nodeTime,
+            store: node => new SlowStore(node)
+            {
+                OnWrite = async request =>
+                {
+                    WriteResult result = await node.WriteAsync(request);
+                    if (request.Pipelines[0][0] is ExtendPop)
+                    {
+                        Interlocked.Add(ref extended, result.Pipelines?[0].Results.Length ?? 0);
+                    }
+
+                    return result;
+                },
+            }
+        );
+        using Wire producer = await server.ConnectAsync();
+        Wire[] workers = await Task.WhenAll(Enumerable.Range(0, Jobs).Select(BeginPopAsync));
+
+        // This pop is the last to become due. Its return shows that the primary has passed all others.
+        await producer.AskAsync("RPUSH marker a");
+        await server.RunElsewhereAsync("BLPOP marker 0", attemptId: "0/marker");
+
+        nodeTime.Advance(TimeSpan.FromSeconds(5));
+        time.AdvanceSeconds(5);
+        await Eventually.TrueAsync(() =>
+        {
+            time.FireAll(Tick);
+            return Volatile.Read(ref extended) >= Jobs;
+        });
+        nodeTime.Advance(TimeSpan.FromSeconds(7));
+        time.Advance(TimeSpan.FromSeconds(7));
+        await Eventually.TrueAsync(async () => await producer.AskAsync("LLEN marker") == ":1");
+        await Task.WhenAll(
+            workers.Select(
+                async (worker, i) =>
+                {
+                    Assert.Equal($"[{i} {job}]", await worker.ReadAsync());
+                    await worker.AskAsync("PING");
+                }
+            )
+        );
+
+        await WaitUntilSettledAsync(server, time);
+        Array.ForEach(workers, static worker => worker.Dispose());
+        Assert.Equal(["marker"], await server.KeysAsync());
+
+        async Task<Wire> BeginPopAsync(int key)
+        {
+            var socket = new TcpClient { ReceiveBufferSize = 16 * 1024 };
+            await socket.ConnectAsync(IPAddress.Loopback, server.Port);
+            var worker = new Wire(socket);
+            Assert.Equal(":1", await worker.AskAsync($"RPUSH {key} {job}"));
+            await worker.WriteAsync(Wire.Encode($"BLPOP {key} 0"));
+            await Eventually.TrueAsync(() => socket.Available > 0);
+            return worker;
+        }
+    }
+
+    [Theory]
+    [InlineData("other", 0)]
+    [InlineData("own", 200)]
+    public async Task Only_a_LOADING_for_the_token_of_the_workers_returns_their_jobs(string token, int returned)
+    {
+        const int Jobs = 200;
+        var time = new TestTime();
+        using var tokens = new TokenFileFolder(
+            TokenFileFolder.Line("workers", "write", "own"),
+            TokenFileFolder.Line("tenant", "write", "other")
+        );
+        await using TestServer server = await TestServer.StartAsync(
+            options => options.TokensFile = TokensFile.Open(tokens.File),
+            portTime: time
+        );
+        using Wire tenant = await server.ConnectAsync();
+        Wire[] workers = await Task.WhenAll(Enumerable.Range(0, Jobs).Select(_ => server.ConnectAsync()));
+        await Task.WhenAll(
+            workers.Select(static (worker, i) => worker.SendAsync("AUTH own", $"RPUSH {i} a", $"BLPOP {i} 0"))
+        );
+        while (server.Backend.FlushSlots.CurrentCount > 0)
+        {
+            await server.Backend.FlushSlots.WaitAsync();
+        }
+
+        string[] replies = await tenant.SendAsync($"AUTH {token}", "SELECT 1", "FLUSHDB");
+        time.Advance(PopDelivery.HoldTime);
+        await Eventually.TrueAsync(async () =>
+        {
+            time.FireAll(Tick);
+            time.FireAll(PopDelivery.HoldTime);
+            return await server.ReceiptsAsync() is [];
+        });
+
+        await WaitUntilSettledAsync(server, time);
+        Array.ForEach(workers, static worker => worker.Dispose());
+        Assert.StartsWith("-LOADING ", replies[^1], StringComparison.Ordinal);
+        Assert.Equal(returned, (await server.KeysAsync()).Length);
+    }
+
+    [Theory]
+    [InlineData("RPUSH q a", "BLPOP q 0")]
+    [InlineData("RPUSH q a b", "BLPOP q 0")]
+    [InlineData("ZADD q 1 a", "BZPOPMIN q 0")]
+    public async Task An_element_that_returns_keeps_the_expiry_of_its_key(string add, string pop)
+    {
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(portTime: time);
+        using Wire worker = await server.ConnectAsync();
+        using Wire other = await server.ConnectAsync();
+        string[] replies = await worker.SendAsync("CLIENT ID", add, "EXPIRE q 3000", "PEXPIRETIME q", pop);
+
+        await other.AskAsync($"CLIENT KILL ID {replies[0][1..]}");
+
+        await WaitUntilSettledAsync(server, time);
+        Assert.Equal(replies[3], await other.AskAsync("PEXPIRETIME q"));
     }
 
     [Fact]
@@ -356,13 +481,16 @@ public sealed class ReceiptTests
         Eventually.TrueAsync(() =>
         {
             time.FireAll(Tick);
-            return time.HasTimer(Acknowledgements.HoldTime);
+            return time.HasTimer(PopDelivery.HoldTime);
         });
 
     private static Task WaitUntilSettledAsync(TestServer server, TestTime time) =>
         Eventually.TrueAsync(async () =>
         {
             time.FireAll(Tick);
-            return await server.ReceiptsAsync() is [];
+
+            // A stop waits for the last pops, and their timers fire only here.
+            return await server.ReceiptsAsync() is []
+                && server.Backend.Sessions.Values.All(static session => session.LastPop.IsCompleted);
         });
 }

@@ -1,7 +1,6 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
-using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
@@ -368,19 +367,19 @@ public sealed class RunTests
     }
 
     [Theory]
-    [InlineData("LPOP list", true)]
-    [InlineData("EVAL return(redis.call('get','text')) 0", true)]
-    [InlineData("MULTI;LPOP list;EXEC", true)]
-    [InlineData("MULTI;INCR n;GET text;EXEC", false)]
-    [InlineData("GETSET text new", false)]
-    public async Task At_the_memory_limit_a_reply_with_removed_elements_is_kept(string commands, bool isKept)
+    [InlineData("LPOP list")]
+    [InlineData("EVAL return(redis.call('get','text')) 0")]
+    [InlineData("MULTI;LPOP list;EXEC")]
+    [InlineData("MULTI;INCR n;GET text;EXEC")]
+    [InlineData("GETSET text new")]
+    public async Task At_the_memory_limit_the_reply_of_a_write_is_kept(string commands)
     {
         await using TestServer server = await TestServer.StartAsync();
         var client = new FakeListener(server.Services.GetRequiredService<Backend>());
         string value = new('x', 1000);
         await client.AskAsync($"SET text {value}");
         await client.AskAsync($"RPUSH list {value}");
-        client.MaxReplyBytes = 0;
+        client.MaxReplyBytes = value.Length / 2;
 
         string reply = "";
         foreach (string command in commands.Split(';'))
@@ -388,7 +387,7 @@ public sealed class RunTests
             reply = await client.AskAsync(command);
         }
 
-        Assert.EndsWith(isKept ? value : Errors.ReplyLost, reply, StringComparison.Ordinal);
+        Assert.EndsWith(value, reply, StringComparison.Ordinal);
     }
 
     private static Task<TestServer> StartAsync(

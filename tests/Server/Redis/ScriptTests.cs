@@ -6,7 +6,6 @@ using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Scripts;
 using Diststore.Server.Redis.Handlers;
-using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
@@ -67,7 +66,7 @@ public sealed class ScriptTests
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         List<string> others = [];
-        foreach (SessionCommand command in SessionCommands.Table.All.OfType<SessionCommand>())
+        foreach (CommandRow command in SessionCommands.Table.All.Except(DataCommands.Table.All))
         {
             string arguments = string.Concat(Enumerable.Repeat(" 0", Math.Abs(command.Arity) - 1));
             string reply = await AskInTimeAsync(

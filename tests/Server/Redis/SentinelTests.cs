@@ -64,9 +64,13 @@ public sealed class SentinelTests
                 "ROLE"
             )
         );
-        Assert.All(
-            await client.SendAsync("SENTINEL failover jobs", "SENTINEL master", "SENTINEL masters jobs"),
-            static reply => Assert.StartsWith("-ERR unknown subcommand", reply, StringComparison.Ordinal)
+        Assert.StartsWith(
+            "-ERR unknown subcommand",
+            await client.AskAsync("SENTINEL failover jobs"),
+            StringComparison.Ordinal
+        );
+        Assert.All(await client.SendAsync("SENTINEL master", "SENTINEL masters jobs"), static reply =>
+            Assert.StartsWith("-ERR wrong number of arguments", reply, StringComparison.Ordinal)
         );
     }
 
@@ -130,7 +134,7 @@ public sealed class SentinelTests
     }
 
     [Fact]
-    public async Task Events_are_sent_for_at_most_16_names()
+    public async Task Events_are_sent_for_the_default_name_and_at_most_16_others()
     {
         await using TestServer server = await StartAsync(AtSecond);
         using Wire client = await server.ConnectAsync();
@@ -139,8 +143,39 @@ public sealed class SentinelTests
 
         _store.Locations = AtSecond with { Primary = null };
 
-        string[] events = await client.ReadAsync(17);
-        Assert.Equal(16, events.Count(static text => text.Contains("+switch-master", StringComparison.Ordinal)));
+        string[] events = await client.ReadAsync(18);
+        Assert.Equal(17, events.Count(static text => text.Contains("+switch-master", StringComparison.Ordinal)));
+    }
+
+    [Fact]
+    public async Task The_names_of_one_token_neither_displace_nor_reach_those_of_another()
+    {
+        using var tokens = new TokenFileFolder(
+            TokenFileFolder.Line("reader", "read", "r"),
+            TokenFileFolder.Line("shop", "write", "s")
+        );
+        await using TestServer server = await TestServer.StartAsync(
+            options => options.TokensFile = TokensFile.Open(tokens.File),
+            store: node => _store = new SlowStore(node) { Locations = AtSecond },
+            announced: Own
+        );
+        using Wire greedy = await server.ConnectAsync();
+        using Wire shop = await server.ConnectAsync();
+        string[] questions = [.. Enumerable.Range(0, 100).Select(static i => $"SENTINEL master name-{i}")];
+        await greedy.SendAsync(["AUTH r", .. questions]);
+        await shop.SendAsync("AUTH s", AskMaster, "SUBSCRIBE +switch-master", "SUBSCRIBE -sdown");
+        await greedy.SendAsync(questions);
+
+        _store.Locations = AtSecond with { Primary = null };
+
+        Assert.Equal(
+            [
+                "[message +switch-master mymaster 10.0.0.2 6380 10.0.0.1 6379]",
+                "[message +switch-master jobs 10.0.0.2 6380 10.0.0.1 6379]",
+                "[message -sdown master mymaster 10.0.0.1 6379]",
+            ],
+            await shop.ReadAsync(3)
+        );
     }
 
     [Fact]

@@ -81,13 +81,12 @@ public sealed class SetupCommandTests
     public async Task Without_memory_they_are_answered_or_the_connection_is_closed()
     {
         await using TestServer server = await TestServer.StartAsync();
-        MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
-        using MemoryLease all = memory.Open(MemoryUse.Response);
-        Assert.True(all.TryAcquire(memory.MaxBytes));
+        MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
+        memory.Occupy(memory.MaxBytes);
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(Enumerable.Repeat("COMMAND", 20));
-        Assert.All(replies, static reply => Assert.StartsWith("[[get ", reply, StringComparison.Ordinal));
+        Assert.All(replies, static reply => Assert.Contains("[get ", reply, StringComparison.Ordinal));
 
         await client.WriteAsync(Wire.Encode($"SUBSCRIBE {string.Join(' ', Enumerable.Range(0, 2000))}"));
         Assert.Null(await client.ReadAsync());

@@ -5,7 +5,6 @@ using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
-using Diststore.Server.Formats;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 

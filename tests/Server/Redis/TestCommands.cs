@@ -12,9 +12,9 @@ internal static class TestCommands
     public static ClientCommand Parse(string text)
     {
         byte[][] arguments = Array.ConvertAll(text.Split(' '), Encoding.Latin1.GetBytes);
-        CommandInfo info = CommandTable.Data.Find(arguments[0])!;
+        var info = (CommandInfo)DataCommands.Table.Find(arguments)!;
         Assert.Null(info.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys));
-        KeyScope? scope = info.NeedsScope ? new KeyScope(Database: 0, AllowedPrefix: "") : null;
+        KeyScope? scope = info.Has(CommandFlags.Scans) ? new KeyScope(Database: 0, AllowedPrefix: "") : null;
         return info.ToCommand(arguments, keys, protocol: 2, scope);
     }
 

@@ -27,46 +27,69 @@ public sealed class UnreadRepliesTests
         await using TestServer server = await TestServer.StartAsync(portTime: _time);
         using Wire client = await ConnectWithSmallBuffersAsync(server);
 
-        await FireUntilAsync(client.WriteAsync(Echoes(Commands)), RedisConnection.StallTime);
+        await client.WriteAsync(Echoes(Commands)).WaitAsync(Eventually.Timeout);
 
         for (int i = 0; i < Commands; i++)
         {
             Assert.Equal($"{i}{Padding}", await client.ReadAsync());
         }
 
-        MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
+        MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} bytes");
     }
 
     [Fact]
-    public async Task Beyond_the_memory_limit_such_a_pipeline_ends_with_an_error()
+    public async Task Beyond_the_memory_limit_such_a_pipeline_stalls_until_its_connection_is_closed()
     {
-        const int PipelineTooLong = 1211; // event id of the log
         await using TestServer server = await TestServer.StartAsync(
             static options => options.MaxBytesInFlight = 4 * MiB,
             portTime: _time
         );
+        MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         using Wire client = await ConnectWithSmallBuffersAsync(server);
 
-        await FireUntilAsync(client.WriteAsync(Echoes(2000)), RedisConnection.StallTime, RedisConnection.ReadGrace);
-
-        // A socket that is closed with unread input resets the connection, and the client then loses replies.
-        TrackedConnection open = server.Services.GetRequiredService<ConnectionLimit>().OpenConnections.Single();
+        Task writing = client.WriteAsync(Echoes(2000));
+        await Eventually.TrueAsync(() => memory.ReservedBytes > 1.5 * MiB);
         await Eventually.TrueAsync(() =>
-            open.Connection.Features.Get<IConnectionSocketFeature>()!.Socket.Available == 0
-        );
-
-        int answered = 0;
-        string? reply = await client.ReadAsync();
-        while (reply == $"{answered}{Padding}")
         {
-            answered++;
-            reply = await client.ReadAsync();
+            Assert.InRange(memory.ReservedBytes, 0, 2 * MiB);
+            _time.FireAll(ClientAccount.MaxStall);
+            return writing.IsCompleted;
+        });
+
+        await Assert.ThrowsAsync<IOException>(() => writing);
+        Assert.Equal(0, memory.ReservedBytes);
+        await Eventually.TrueAsync(() => server.Backend.Sessions.IsEmpty);
+    }
+
+    [Fact, Trait("Category", "long")]
+    public async Task Unread_replies_of_writes_displace_each_other_and_a_good_client_goes_on()
+    {
+        const int Clients = 41;
+        const int ReplyBytes = 16_000_000;
+        const int Budget = 32 * MiB;
+        await using TestServer server = await TestServer.StartAsync(static options =>
+            options.MaxBytesInFlight = Budget
+        );
+        MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
+        using Wire good = await server.ConnectAsync();
+        string script = Wire.Quote(
+            "redis.call('incr','done') local s = string.rep(string.rep('x',1000),4000) return {s,s,s,s}"
+        );
+        Wire[] hostile = await Task.WhenAll(Enumerable.Range(0, Clients).Select(_ => server.ConnectAsync()));
+
+        for (int i = 1; i <= Clients; i++)
+        {
+            await hostile[i - 1].WriteAsync(Wire.Encode($"EVAL {script} 0"));
+            await Eventually.TrueAsync(async () => await good.AskAsync("GET done") == $"{i}");
+            Assert.Equal($":{i}", await good.AskAsync("INCR good"));
+            Assert.InRange(memory.ReservedBytes, 0, 2 * Budget);
         }
 
-        Assert.StartsWith("-LOADING this command and all later ones", reply, StringComparison.Ordinal);
-        Assert.Null(await client.ReadAsync());
-        Assert.Single(server.Log.AllOf(PipelineTooLong));
+        // The sessions of all other replies have ended, so their memory is really free.
+        await Eventually.TrueAsync(() => server.Backend.Sessions.Count == 1 + (Budget / ReplyBytes));
+        Array.ForEach(hostile, static client => client.Dispose());
+        await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} bytes");
     }
 
     [Fact]
@@ -81,7 +104,7 @@ public sealed class UnreadRepliesTests
         using Wire client = await ConnectWithSmallBuffersAsync(server);
 
         Task writing = client.WriteAsync(string.Concat(Enumerable.Repeat(Wire.Encode($"ECHO {value}"), Commands)));
-        await Eventually.TrueAsync(() => server.Services.GetRequiredService<MemoryLimiter>().ReservedBytes > MiB);
+        await Eventually.TrueAsync(() => server.Services.GetRequiredService<MemoryBudget>().ReservedBytes > MiB);
 
         Assert.All(await client.ReadAsync(Commands), reply => Assert.Equal(value.Length, reply.Length));
         await writing;
@@ -102,12 +125,12 @@ public sealed class UnreadRepliesTests
                 return node.QueryAsync(request with { Pipelines = [request.Pipelines[0][..1]] }).AsTask();
             },
         });
-        MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
+        MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         using (Wire client = await ConnectWithSmallBuffersAsync(server))
         {
             string commands =
                 Echoes(1000) + string.Concat(Enumerable.Repeat(Wire.Encode("SCAN 0"), Commands)) + Echoes(1000);
-            await FireUntilAsync(client.WriteAsync(commands), RedisConnection.StallTime);
+            await client.WriteAsync(commands).WaitAsync(Eventually.Timeout);
         }
 
         await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} bytes");
@@ -148,7 +171,7 @@ public sealed class UnreadRepliesTests
 
         hostile.ForEach(static client => client.Dispose());
         Assert.InRange(built * replyBytes, 0, MiB + (Clients * BufferBytes));
-        MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
+        MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} bytes");
     }
 
@@ -158,22 +181,60 @@ public sealed class UnreadRepliesTests
         await using TestServer server = await TestServer.StartAsync(static options => options.MaxBytesInFlight = MiB);
         using Wire client = await server.ConnectAsync();
 
-        string[] replies = await client.SendAsync(["MULTI", .. Enumerable.Repeat("COMMAND", 200), "DISCARD"]);
+        string[] replies = await client.SendAsync(["MULTI", .. Enumerable.Repeat("COMMAND", 200), "EXEC", "PING"]);
 
-        Assert.Contains($"-{Failure.NoMemory.Text}", replies);
-        Assert.Equal("+OK", replies[^1]);
+        Assert.Equal([$"-{Failure.NoMemory.Text}", "+PONG"], replies[^2..]);
     }
 
-    // Ends each of these waits of the server at once, until the client has sent everything.
-    private async Task FireUntilAsync(Task writing, params TimeSpan[] waits)
+    [Fact]
+    public async Task A_message_reaches_all_subscribers_even_if_the_memory_suffices_only_for_a_few_at_once()
     {
-        await Eventually.TrueAsync(() =>
+        await using TestServer server = await TestServer.StartAsync(
+            static options => options.MaxBytesInFlight = 4 * MiB,
+            portTime: _time
+        );
+        var subscribers = new List<Wire>();
+        while (subscribers.Count < 12)
         {
-            Array.ForEach(waits, _time.FireAll);
-            return writing.IsCompleted;
-        });
-        await writing;
+            subscribers.Add(await ConnectWithSmallBuffersAsync(server));
+            await subscribers[^1].AskAsync("SUBSCRIBE news");
+        }
+
+        using Wire publisher = await server.ConnectAsync();
+        string message = new('x', MiB - 1000);
+        await publisher.AskAsync($"PUBLISH news {message}");
+
+        Task<string?[]> reading = Task.WhenAll(subscribers.Select(static async client => await client.ReadAsync()));
+        await RetryUntilAsync(reading);
+        Assert.All(await reading, push => Assert.Contains(message, push, StringComparison.Ordinal));
+        subscribers.ForEach(static client => client.Dispose());
     }
+
+    [Fact]
+    public async Task A_pipeline_that_has_met_the_memory_limit_goes_on_when_memory_is_free_again()
+    {
+        await using TestServer server = await TestServer.StartAsync(
+            static options => options.MaxBytesInFlight = 64 * MiB,
+            portTime: _time
+        );
+        MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
+        using Wire client = await ConnectWithSmallBuffersAsync(server);
+        ClientAccount other = memory.Occupy(44 * MiB);
+
+        Task writing = client.WriteAsync(Echoes(2000));
+        await Eventually.TrueAsync(() => memory.ReservedBytes > 47.5 * MiB);
+        other.Reset();
+
+        await RetryUntilAsync(writing);
+        Assert.Equal($"1999{Padding}", (await client.ReadAsync(2000))[^1]);
+    }
+
+    private Task RetryUntilAsync(Task task) =>
+        Eventually.TrueAsync(() =>
+        {
+            _time.FireAll(RedisConnection.MemoryRetryPause);
+            return task.IsCompleted;
+        });
 
     private static string Echoes(int count) =>
         string.Concat(Enumerable.Range(0, count).Select(static i => Wire.Encode($"ECHO {i}{Padding}")));

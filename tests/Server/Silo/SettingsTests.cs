@@ -1,6 +1,5 @@
 using System.Net;
 using Diststore.Core.Replication;
-using Diststore.Redis;
 using Diststore.Redis.Types;
 using Diststore.Server.Settings;
 using Diststore.Silo.Settings;

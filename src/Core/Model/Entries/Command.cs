@@ -68,6 +68,9 @@ public enum CommandStatus
 
     /// <summary>A query was stopped by a <see cref="TooCostlyException"/>. No sender gets this status.</summary>
     TooCostly = 3,
+
+    /// <summary>The command has not run, because its condition does not hold.</summary>
+    Aborted = 4,
 }
 
 /// <summary>The result of a command.</summary>
@@ -77,10 +80,12 @@ public enum CommandStatus
 /// </param>
 /// <param name="MustKeep">True if the reply is the only copy of removed data, and so must not be dropped.</param>
 /// <param name="Time">The time that the command took; zero unless it ran on an <see cref="ICommandThread"/>.</param>
+/// <param name="OtherKeys">The keys that a script has changed without naming them. A repeated request has none.</param>
 [GenerateSerializer, Immutable, Alias("diststore.commandresult")]
 public readonly record struct CommandResult(
     [property: Id(0)] CommandStatus Status,
     [property: Id(1)] byte[]? Reply,
     [property: Id(2)] bool MustKeep = false,
-    [property: Id(3)] TimeSpan Time = default
+    [property: Id(3)] TimeSpan Time = default,
+    [property: Id(4)] string[]? OtherKeys = null
 );

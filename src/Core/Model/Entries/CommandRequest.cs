@@ -4,19 +4,23 @@ namespace Diststore.Core.Model.Entries;
 /// The pipelines of one or more clients. The primary evaluates the commands of a pipeline in order, and each fails
 /// alone.
 /// </summary>
-/// <param name="Pipelines">The commands of each client. Only a fence may have no pipeline.</param>
-/// <param name="IdempotencyToken">A short-lived token; null for a query.</param>
+/// <param name="Pipelines">The commands of each client. Only a fence or a confirmation has no pipeline.</param>
+/// <param name="IdempotencyToken">A short-lived token; null for a query or a confirmation.</param>
 /// <param name="MaxBytes">The maximum length of each value.</param>
 /// <param name="ExpectedCost">
 /// If the client's previous request was slow, the time that it took at the primary; otherwise zero. Such clients wait
 /// apart from the others.
+/// </param>
+/// <param name="Confirmed">
+/// The <see cref="IdempotencyToken.Key"/> of each earlier request whose results the sender has received.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.commandrequest")]
 public sealed record CommandRequest(
     [property: Id(0)] Command[][] Pipelines,
     [property: Id(1)] IdempotencyToken? IdempotencyToken = null,
     [property: Id(2)] long MaxBytes = Command.MaxBytes,
-    [property: Id(3)] TimeSpan ExpectedCost = default
+    [property: Id(3)] TimeSpan ExpectedCost = default,
+    [property: Id(4)] string[]? Confirmed = null
 ) : PrimaryRequest
 {
     /// <summary>The commands of all pipelines.</summary>
@@ -41,14 +45,12 @@ public sealed record CommandRequest(
 /// The newest version of each key of these commands. A deleted key has the version of its tombstone, and a key without
 /// one has zero.
 /// </param>
-/// <param name="OtherChanges">
-/// The keys that scripts have changed although no command of the pipeline names them.
-/// </param>
+/// <param name="HasPendingMessages">True if messages of these commands may be on their way to subscribers.</param>
 [GenerateSerializer, Immutable, Alias("diststore.pipelineresult")]
 public sealed record PipelineResult(
     [property: Id(0)] CommandResult[] Results,
     [property: Id(1)] KeyVersion[] Versions,
-    [property: Id(2)] KeyVersion[]? OtherChanges = null
+    [property: Id(2)] bool HasPendingMessages = false
 );
 
 /// <summary>The result of a request whose commands are all queries.</summary>

@@ -128,7 +128,11 @@ public sealed class KeySpace
     }
 
     /// <summary>Returns the version of the last change of a key, which may be a delete; zero without one.</summary>
-    public LogPosition VersionOf(string key) => StateOf(key).Head?.Version ?? LogPosition.Zero;
+    public LogPosition VersionOf(string key)
+    {
+        CountWork(key.Length);
+        return StateOf(key).Head?.Version ?? LogPosition.Zero;
+    }
 
     /// <summary>Returns the value of a key; null if the key does not exist.</summary>
     public byte[]? ValueOf(string key)

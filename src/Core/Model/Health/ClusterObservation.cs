@@ -99,6 +99,9 @@ public sealed record ClusterObservation
     /// <summary>True if the node knows a view, and has not reached its primary for some time.</summary>
     public bool HasLostPrimary { get; init; }
 
+    /// <summary>True if the node reaches no other node. The cluster may work without it.</summary>
+    public bool IsIsolated { get; init; }
+
     /// <summary>
     /// The voters, which store the view for the registry. Empty if the registry has another storage, or if no voter
     /// replied.

@@ -68,6 +68,9 @@ internal static class RefusalText
     public const string DiskFailed =
         "the disk of the last in-sync master is full or has failed: free space, then restart its node; "
         + "it serves reads meanwhile";
+    public const string Isolated =
+        "this node reaches no other node; check the network, and start the nodes that are off";
+
     public const string Abandoned = "the deadline of the write has passed, or its client has gone";
     public const string TooFewInSync = "fewer masters are in sync than Masters:MinInSync requires";
     public const string ExpiryPending = "some of these keys have expired, but their deletes are pending; try again";
@@ -98,6 +101,7 @@ internal static class RefusalText
             WriteRefusal.ViewLost => "the registry has lost the view of the masters, "
                 + $"and needs {observation.AwaitedMaster} to restore it: start that node",
             WriteRefusal.StoreIsOlder => $"{observation.OlderStore}",
+            WriteRefusal.PrimarySilent when observation.IsIsolated => Isolated,
             WriteRefusal.PrimarySilent when observation.Registry != RegistryState.Working =>
                 $"{primary} does not answer, and no master can take over: {OfRegistry(observation)}",
             WriteRefusal.PrimarySilent when observation.InSync.Count > 0 =>
@@ -172,7 +176,9 @@ internal static class RefusalText
         int voterCount = observation.Voters.Count;
         if (observation.IsMajority(voterCount - silent.Length))
         {
-            return "the registry does not answer: its storage is down, or the node that ran it has failed";
+            return observation.IsIsolated
+                ? Isolated
+                : "the registry does not answer: its storage is down, or the node that ran it has failed";
         }
 
         return $"{OfSilent(silent)}, and a majority has to; start {VotersToStart(silent, voterCount)}";

@@ -48,6 +48,9 @@ public enum MessageRequestKind
 
     /// <summary>Closes a link.</summary>
     Leave = 3,
+
+    /// <summary>Waits like a publisher, until all links have confirmed the messages so far.</summary>
+    Drain = 4,
 }
 
 /// <summary>A request of a process to the primary.</summary>

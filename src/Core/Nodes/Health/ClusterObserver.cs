@@ -208,6 +208,7 @@ internal sealed class ClusterObserver(
                 Primary = primaryProblems,
                 Voters = VoterReport.Merge(voters).Voters,
                 HasLostPrimary = isPrimarySilentAgain || isCutOff,
+                IsIsolated = IsIsolated,
                 PrimaryVoter = _primaryReply?.Voters?.Own,
             }
         );
@@ -369,8 +370,10 @@ internal sealed class ClusterObserver(
     private void CountAndLogOutage()
     {
         int before = _outageRounds;
+
+        // An isolated secondary cannot tell whether the cluster goes on. IsolationCheck logs its state.
         bool cannotReplacePrimary =
-            _availability.Refusal == WriteRefusal.PrimarySilent && !_availability.IsRegistryReachable;
+            _availability.Refusal == WriteRefusal.PrimarySilent && !_availability.IsRegistryReachable && !IsIsolated;
         bool isOutage = _availability.Refusal == WriteRefusal.MastersMissing || cannotReplacePrimary;
         _outageRounds = isOutage ? Math.Min(before + 1, RoundsBeforeOutage) : 0;
         if (_outageRounds == RoundsBeforeOutage && before < RoundsBeforeOutage && views.Newest is { } view)
@@ -378,7 +381,7 @@ internal sealed class ClusterObserver(
             context.Log.WritesRefused(view.Epoch, view.Primary.Name, _availability.Reason!);
             context.Events.WritesRefused(view.Epoch, view.Primary.Name, _availability.Reason!);
         }
-        else if (_outageRounds == 0 && before == RoundsBeforeOutage)
+        else if (_outageRounds == 0 && before == RoundsBeforeOutage && !IsIsolated)
         {
             context.Log.MasterReturned();
         }

@@ -163,7 +163,7 @@ internal static class IdempotencyRecord
                 results[i] = new CommandResult(status, length < 0 ? null : reader.ReadBytes(length));
             }
 
-            pipelines.Add(new PipelineResult(results, Versions: []));
+            pipelines.Add(new PipelineResult(results, Versions: [], HasPendingMessages: true));
         }
 
         return [.. pipelines];

@@ -115,6 +115,13 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
     private WriteEvaluation Execute(WaitingWrite write, PipelineEvaluator evaluator)
     {
         var request = (CommandRequest)write.Request;
+
+        // A confirmed record loses its results, but stays. Otherwise a late duplicate would be evaluated again.
+        foreach (string key in request.Confirmed ?? [])
+        {
+            AddSystemKey(InternalKeys.ShortIdempotencyRecord(key), IdempotencyRecord.OfPipelines([], savesRoom: true));
+        }
+
         int writesBefore = keys.WriteCount;
         PipelineResult[] pipelines =
             request.IdempotencyToken?.Attempt == Attempt.Fence ? [] : evaluator.Evaluate(request);

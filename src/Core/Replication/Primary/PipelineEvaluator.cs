@@ -12,6 +12,8 @@ namespace Diststore.Core.Replication.Primary;
 /// <param name="isTimed">False if all commands are known to be quick.</param>
 internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool isTimed)
 {
+    private const int MaxUntimedWork = 32 * KeySpace.CheapWork; // takes about MaxTime
+
     // No command begins later, because other requests wait for it.
     private static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan FailedTaskDelay = TimeSpan.FromMinutes(1);
@@ -21,7 +23,8 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
 
     /// <summary>True if no further command may begin.</summary>
     public bool IsFull =>
-        keys.UsedBytes + _replyBytes >= Command.MaxBytes || (isTimed && context.TimeSince(_beganAt) >= MaxTime);
+        keys.UsedBytes + _replyBytes >= Command.MaxBytes
+        || (isTimed ? context.TimeSince(_beganAt) >= MaxTime : keys.Work >= MaxUntimedWork);
 
     private ICommandEngine Engine => context.Settings.Commands!;
 
@@ -74,28 +77,29 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
     private PipelineResult WithVersions(Command[] pipeline, PipelineResult result)
     {
         var versions = new List<KeyVersion>(pipeline.Length);
-        foreach (Command command in pipeline.Take(result.Results.Length))
+        for (int i = 0; i < Math.Min(pipeline.Length, result.Results.Length); i++)
         {
-            foreach (string key in command.AllKeys)
-            {
-                versions.Add(VersionOf(key));
-            }
+            AddVersions(pipeline[i].AllKeys, versions);
+            AddVersions(result.Results[i].OtherKeys, versions);
         }
 
-        return new PipelineResult(
-            result.Results,
-            [.. versions],
-            result.OtherChanges?.Select(change => VersionOf(change.Key)).ToArray()
-        );
+        return result with
+        {
+            Versions = [.. versions],
+        };
     }
 
-    private KeyVersion VersionOf(string key) =>
-        new(key, keys.Stored.GetValueOrDefault(key).Head?.Version ?? LogPosition.Zero);
+    private void AddVersions(ReadOnlySpan<string> names, List<KeyVersion> versions)
+    {
+        foreach (string key in names)
+        {
+            versions.Add(new KeyVersion(key, keys.Stored.GetValueOrDefault(key).Head?.Version ?? LogPosition.Zero));
+        }
+    }
 
     private PipelineResult Evaluate(Command[] pipeline, long maxValueBytes)
     {
-        bool hasScript = Array.Exists(pipeline, static command => command.Work == CommandWork.Script);
-        keys.ChangedKeys = hasScript ? [] : null;
+        int messagesBefore = keys.Messages.Count;
         var results = new List<CommandResult>(pipeline.Length);
         foreach (Command command in pipeline)
         {
@@ -106,13 +110,21 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
             }
 
             keys.BeginCommand(maxValueBytes);
+            keys.ChangedKeys = command.Work == CommandWork.Script ? [] : null;
             CommandResult result = command is ResumeTask resume ? Resume(resume) : Engine.Execute(command, keys);
             if (result.Status == CommandStatus.TooCostly)
             {
                 break;
             }
 
-            results.Add(isTimed ? result with { Time = keys.Clock.Read() } : result);
+            keys.ChangedKeys?.ExceptWith(command.AllKeys);
+            results.Add(
+                result with
+                {
+                    Time = isTimed ? keys.Clock.Read() : default,
+                    OtherKeys = keys.ChangedKeys?.ToArray(),
+                }
+            );
             _replyBytes += result.Reply!.Length;
             if (IsFull)
             {
@@ -120,8 +132,7 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
             }
         }
 
-        keys.ChangedKeys?.ExceptWith(pipeline.Take(results.Count).SelectMany(static command => command.AllKeys));
-        return new PipelineResult([.. results], Versions: [], keys.ChangedKeys?.Select(VersionOf).ToArray());
+        return new PipelineResult([.. results], Versions: [], keys.Messages.Count > messagesBefore);
     }
 
     private CommandResult Resume(ResumeTask command)

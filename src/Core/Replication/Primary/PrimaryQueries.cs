@@ -33,6 +33,8 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
 
     private long _longBytes;
 
+    private TimeSpan MaxTime => 2.75 * context.Settings.ReplyTimeout;
+
     /// <summary>Returns null if this node cannot verify that it is the primary.</summary>
     public async Task<QueryResult?> RunAsync(CommandRequest request)
     {
@@ -45,7 +47,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
                 return null;
             }
 
-            Evaluation? evaluation = EvaluateInMemory(request, now) ?? await EvaluateOnThreadsAsync(request, now);
+            Evaluation? evaluation = EvaluateInMemory(request, now) ?? await EvaluateInTimeAsync(request, now);
 
             // After the end of the role, the store may have been in a sync.
             if (primary.HasEnded)
@@ -84,6 +86,19 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
         return isComplete ? new Evaluation(keys, evaluator.WithVersions(request, results)) : null;
     }
 
+    // Returns null before the caller's timeout. Otherwise the caller would report this primary as failed.
+    private async Task<Evaluation?> EvaluateInTimeAsync(CommandRequest request, DateTimeOffset? now)
+    {
+        try
+        {
+            return await EvaluateOnThreadsAsync(request, now).WaitAsync(MaxTime, context.Time);
+        }
+        catch (TimeoutException)
+        {
+            return null;
+        }
+    }
+
     // Returns null if the query is refused.
     private async Task<Evaluation?> EvaluateOnThreadsAsync(CommandRequest request, DateTimeOffset? now)
     {
@@ -93,6 +108,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
             return null;
         }
 
+        long began = context.Timestamp;
         _longBytes += longBytes;
         try
         {
@@ -105,7 +121,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
                 }
 
                 Evaluation? evaluation = await level.Queue.RunAsync(
-                    () => EvaluateAsync(level, request, now),
+                    async () => context.TimeSince(began) < MaxTime ? await EvaluateAsync(level, request, now) : null,
                     static () => null
                 );
                 if (evaluation is null || evaluation.Results[0].Results.Length > 0)

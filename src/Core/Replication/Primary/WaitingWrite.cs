@@ -47,6 +47,15 @@ internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? inst
     /// <summary>The keys that are read to evaluate the write.</summary>
     public List<string> Keys { get; } = KeysOf(request);
 
+    /// <summary>Notes that no process has subscribers, so that the sender need not wait for any.</summary>
+    public void ClearPendingMessages()
+    {
+        foreach (ref PipelineResult pipeline in Evaluation!.Pipelines.AsSpan())
+        {
+            pipeline = pipeline with { HasPendingMessages = false };
+        }
+    }
+
     /// <summary>Replies with the evaluated outcome, unless a reply was sent.</summary>
     public void AnswerAsEvaluated(MasterView? view, CommittedPosition committed)
     {

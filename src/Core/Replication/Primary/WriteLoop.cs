@@ -18,13 +18,13 @@ namespace Diststore.Core.Replication.Primary;
 /// <param name="primary">The primary role, which says whether the loop may order and acknowledge writes.</param>
 /// <param name="lease">The node's lease.</param>
 /// <param name="onApplied">Called with each applied batch, before the batch's writes are acknowledged.</param>
-/// <param name="onPublished">Called with the messages that the commands of an applied batch have published.</param>
+/// <param name="onPublished">See <see cref="RoleManager.OnPublished"/>.</param>
 internal sealed class WriteLoop(
     NodeContext context,
     PrimaryRole primary,
     ReadLease lease,
     Action<Batch> onApplied,
-    Action<Message[]> onPublished
+    Func<Message[], bool> onPublished
 )
 {
     // The maximum number of idempotency records in the store, including those that have expired and are not purged yet.
@@ -325,9 +325,9 @@ internal sealed class WriteLoop(
 
         _inFlight = null;
         context.Instruments.EntriesExpired(evaluated.ExpiredKeys);
-        if (evaluated.Messages.Length > 0)
+        if (evaluated.Messages.Length > 0 && !onPublished(evaluated.Messages))
         {
-            onPublished(evaluated.Messages);
+            writes.ForEach(static write => write.ClearPendingMessages());
         }
 
         AnswerIfAcknowledgeable(writes);
@@ -414,10 +414,12 @@ internal sealed class WriteLoop(
     // A batch that began during a pause causes no further one. Otherwise steady load would starve the slow writes.
     private void PauseSlowWritesIfOthersWaited(List<WaitingWrite> writes, long beganAt)
     {
-        if (!_areSlowWritesPaused && (writes.Count > 1 || _queue.HasQuickWrites))
+        // A short batch, such as a step of a deferred task, must not end a longer pause.
+        TimeSpan elapsed = context.TimeSince(beganAt);
+        bool isLonger = elapsed > _slowPause - context.TimeSince(_slowPauseBeganAt);
+        if (!_areSlowWritesPaused && isLonger && (writes.Count > 1 || _queue.HasQuickWrites))
         {
             _slowPauseBeganAt = context.Timestamp;
-            TimeSpan elapsed = context.Time.GetElapsedTime(beganAt, _slowPauseBeganAt);
             _slowPause = elapsed < KeySpace.MaxTime ? elapsed : KeySpace.MaxTime; // the process may have been paused
         }
     }

@@ -53,7 +53,7 @@ internal sealed class HostCheck
     public ApiProblem? FindProblem(HttpRequest request, RequestTarget target)
     {
         // If the request target is an absolute URI, its host counts instead of the Host header (RFC 9112, section
-        // 3.2.2). With HTTP/2, Kestrel has already copied the pseudo-header :authority into the Host header.
+        // 3.2.2).
         StringValues header = request.Headers.Host;
         ReadOnlySpan<char> authority = target.Authority;
         bool hasHost = !authority.IsEmpty || header.Count > 0;

@@ -16,9 +16,9 @@ namespace Diststore.Server.Http.Changes;
 /// </summary>
 internal sealed class ChangeFormat(bool isServerSentEvents)
 {
-    // A value is encoded in pieces of this size. The Base64 of one piece exactly fills a chunk of a ChunkedBuffer. The
+    // A value is encoded in pieces of this size. The Base64 of one piece fits into any chunk of a ChunkedBuffer. The
     // size is a multiple of three, so a piece needs no padding, and the Base64 of the pieces can be concatenated.
-    private const int ValuePieceBytes = ChunkedBuffer.MaxChunkBytes / 4 * 3;
+    private const int ValuePieceBytes = ChunkedBuffer.MinChunkBytes / 4 * 3;
 
     private static readonly ReadOnlyMemory<byte> ValueBegins = ",\"value\":\""u8.ToArray();
     private static readonly ReadOnlyMemory<byte> ValueEnds = "\"}"u8.ToArray();

@@ -1,20 +1,25 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Connections;
 using Diststore.Server.Http.Responses;
+using Diststore.Server.Limits;
 using Diststore.Server.Settings;
-using Microsoft.Extensions.Logging;
+using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Server.Http.Changes;
 
 /// <summary>
-/// Sends changes to one client. A <i>live</i> stream goes on with new changes; any other ends at a given position.
+/// Sends changes to one client. A <i>live</i> stream goes on with new changes; any other ends at a given position. If a
+/// page does not fit into the memory budget, the stream drops it, pauses until it would fit, and reads again. Not
+/// thread-safe.
 /// </summary>
-internal sealed partial class ChangeStream(
-    ChangeSource source,
-    ChangeFormat format,
-    StreamSink sink,
+internal sealed class ChangeStream(
+    HttpContext context,
+    ResumeToken since,
+    ChangeFilter filter,
+    ChangeFeed feed,
+    HttpScheduler scheduler,
     ServerOptions options,
-    TimeProvider time,
-    ILogger logger
+    TimeProvider time
 )
 {
     // If a long poll returns an empty page faster than this, the node that answered did not wait for a change.
@@ -23,54 +28,47 @@ internal sealed partial class ChangeStream(
     private static readonly TimeSpan MinTimeout = TimeSpan.FromMilliseconds(1);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
+    private readonly ClientAccount _account = context.GetAccount();
+    private ResumeToken _position = since; // the next read begins after it
+    private long _lastSentAt = time.GetTimestamp();
+    private FeedPage? _page; // reserved, and not yet sent
+    private long _refusedBytes; // the size of the last page, if it did not fit
+
+    /// <summary>The format that the client has asked for.</summary>
+    public ChangeFormat Format { get; } = ChangeFormat.Of(context.Request);
+
+    /// <summary>Reads the first page, without waiting for a change. Its outcome decides the status code.</summary>
+    public async Task<ChangesResult> StartAsync(CancellationToken cancellationToken)
+    {
+        FeedPage page = await ReadAsync(TimeSpan.Zero).WaitAsync(cancellationToken);
+        KeepIfFits(page);
+        return page.Result;
+    }
+
     /// <summary>
-    /// Sends changes up to <paramref name="until"/>. If <paramref name="until"/> is null, the stream is live: it runs
-    /// until it is cancelled, or until its reads have failed for too long. Returns true if the response may end
-    /// cleanly. This is so for a live stream, for a stream that has reached its end, and after the message
-    /// <see cref="ChangeFormat.Gone"/>. Returns false if a clean end would hide from the client that changes are
-    /// missing.
+    /// Sends changes up to <paramref name="until"/>. If that is null, the stream is live: it runs until it is
+    /// cancelled, or until its reads have failed for too long. Returns false if a clean end of the response would hide
+    /// from the client that changes are missing.
     /// </summary>
     public async Task<bool> RunAsync(LogPosition? until, CancellationToken cancellationToken)
     {
         bool isLive = until is null;
+        bool mustPause = false;
         long lastSuccessAt = time.GetTimestamp();
-
-        // The first read does not wait for a change. The later reads of a live stream are long polls.
-        TimeSpan wait = TimeSpan.Zero;
         while (true)
         {
-            // A live stream must not wait beyond its next heartbeat.
-            TimeSpan readTimeout = isLive ? TimeUntilHeartbeat() : Timeout.InfiniteTimeSpan;
-            bool isHeartbeatSooner = isLive && readTimeout < wait;
-            TimeSpan pollWait = isHeartbeatSooner ? readTimeout : wait;
-            long startedAt = time.GetTimestamp();
-            FeedPage? page = await source.ReadAsync(pollWait, readTimeout);
-            bool isEmpty = page?.Result.Count == 0;
-            bool returnedEarly = pollWait > MinWait && isEmpty && time.GetElapsedTime(startedAt) < MinWait;
-
-            ResumeToken positionBefore = source.Position;
-            await SendAsync(page);
-            source.Release();
-            if (page?.Result.Outcome == ChangesOutcome.Gone)
+            bool isGone = _page?.Result.Outcome == ChangesOutcome.Gone;
+            bool isEmpty = _page is { IsEmpty: true };
+            bool hasMoved = _page is not null && _page.Next != _position;
+            await SendAsync();
+            bool isAtEnd = hasMoved ? _position.Position >= until : isEmpty;
+            if (isGone || (isAtEnd && !isLive))
             {
                 return true;
             }
 
-            // SendAsync skips changes that are not newer than the stream's position. If SendAsync has skipped all
-            // changes of a page, the position has not moved, and the read counts as failed.
-            bool hasMoved = source.Position != positionBefore;
-            bool isReadOk = page?.Result.Outcome == ChangesOutcome.Page;
-            bool hasSucceeded = isReadOk && (hasMoved || isEmpty);
-            if (hasSucceeded)
+            if (hasMoved || isEmpty || _refusedBytes > 0)
             {
-                bool isAtEnd = !hasMoved || source.Position.Position >= until;
-                if (!isLive && isAtEnd)
-                {
-                    return true;
-                }
-
-                // The timestamp is taken after the read, so that a slow but successful read does not count towards
-                // ChangeSourceTimeout.
                 lastSuccessAt = time.GetTimestamp();
             }
 
@@ -79,75 +77,87 @@ internal sealed partial class ChangeStream(
                 || time.GetElapsedTime(lastSuccessAt) > options.ChangeSourceTimeout
             )
             {
-                // A live stream may end cleanly at any point, because its client reconnects and resumes. Any other
-                // stream has not reached "until" here, and so is incomplete.
+                // A live stream may end cleanly at any point, because its client reconnects and resumes.
                 return isLive;
             }
 
-            bool hasFailed = page is not null && !hasSucceeded;
-            bool returnedWithoutProgress = returnedEarly && !hasMoved;
-            if (hasFailed || returnedWithoutProgress)
+            if (mustPause && !hasMoved)
             {
-                // Without this pause, the stream would read in a busy loop.
                 await Task.Delay(RetryPause, time, cancellationToken)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
-            wait = isLive ? ChangesQuery.MaxWait : TimeSpan.Zero;
+            mustPause = await ReadNextAsync(isLive, cancellationToken);
         }
     }
 
-    private TimeSpan TimeUntilHeartbeat()
+    // Tries to set _page. Returns true if repeating this at the same position needs a pause, to avoid a busy loop.
+    private async Task<bool> ReadNextAsync(bool isLive, CancellationToken cancellationToken)
     {
-        TimeSpan remaining = options.ChangeHeartbeat - sink.TimeSinceFlush;
-        return remaining > MinTimeout ? remaining : MinTimeout;
+        // Otherwise paused streams would keep the primary busy with pages that they drop.
+        if (!_account.TryReserve(_refusedBytes, Urgency.CanPause))
+        {
+            return true;
+        }
+
+        _refusedBytes = 0;
+        TimeSpan timeout = Timeout.InfiniteTimeSpan;
+        TimeSpan wait = TimeSpan.Zero;
+        if (isLive)
+        {
+            TimeSpan untilHeartbeat = options.ChangeHeartbeat - time.GetElapsedTime(_lastSentAt);
+            timeout = untilHeartbeat > MinTimeout ? untilHeartbeat : MinTimeout;
+            wait = timeout < ChangesQuery.MaxWait ? timeout : ChangesQuery.MaxWait;
+        }
+
+        long startedAt = time.GetTimestamp();
+        Task<FeedPage> read = ReadAsync(wait);
+        Task waiting = read.WaitAsync(timeout, time, cancellationToken);
+        await waiting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!read.IsCompleted || read.IsCanceled)
+        {
+            return read.IsCanceled;
+        }
+
+        FeedPage page = await read;
+        KeepIfFits(page);
+        bool returnedEarly = wait > MinWait && time.GetElapsedTime(startedAt) < MinWait;
+        return !page.IsEmpty || returnedEarly;
     }
 
-    // Sends the changes of a page, or the message "gone", or a heartbeat if one is due. The page is null if the read
-    // has timed out.
-    private async ValueTask SendAsync(FeedPage? page)
+    private Task<FeedPage> ReadAsync(TimeSpan wait) =>
+        feed.ReadAsync(new ChangesQuery(_position, wait, filter), Format);
+
+    private void KeepIfFits(FeedPage page)
     {
-        int sentChanges = 0;
-        if (page is not null && page.Result.Count > 0)
+        if (_account.TryReserve(Math.Max(0, page.Bytes - _account.HeldBytes), Urgency.CanPause))
         {
-            FormattedPage changes = await page.FormatAsync(format);
-            for (int i = 0; i < changes.Count; i++)
-            {
-                if (source.TryAdvance(changes.IdOf(i)))
-                {
-                    await changes.SendAsync(i, sink);
-                    sentChanges++;
-                }
-                else
-                {
-                    LogNotAscending(changes.IdOf(i), source.Position);
-                }
-            }
+            _page = page;
         }
-
-        if (page?.Result is { Outcome: ChangesOutcome.Page } read)
+        else
         {
-            // The log may have been scanned further than the last change of the page.
-            source.TryAdvance(read.TokenAt(read.Through));
-        }
-
-        bool isGone = page?.Result.Outcome == ChangesOutcome.Gone;
-        bool isHeartbeatDue = sentChanges == 0 && sink.TimeSinceFlush >= options.ChangeHeartbeat;
-        if (isGone)
-        {
-            await sink.WriteAsync(format.Gone);
-        }
-        else if (isHeartbeatDue)
-        {
-            await sink.WriteAsync(format.Heartbeat(source.Position));
-        }
-
-        if (isGone || isHeartbeatDue || sentChanges > 0)
-        {
-            await sink.FlushAsync();
+            _refusedBytes = page.Bytes;
         }
     }
 
-    [LoggerMessage(1002, LogLevel.Error, "Skipped the change {Version} because it is not newer than {Position}.")]
-    private partial void LogNotAscending(ResumeToken version, ResumeToken position);
+    // Sends and releases the page. If there is no text, sends a heartbeat if one is due.
+    private async Task SendAsync()
+    {
+        // Otherwise all streams of a shared read would send on the thread that has completed it.
+        await scheduler.Yield();
+        _position = _page?.Next ?? _position;
+        if (_page is { Text.Length: > 0 })
+        {
+            await _page.Text.SendAsync(context.Response.BodyWriter);
+            _lastSentAt = time.GetTimestamp();
+        }
+        else if (time.GetElapsedTime(_lastSentAt) >= options.ChangeHeartbeat)
+        {
+            await context.Response.BodyWriter.WriteAsync(Format.Heartbeat(_position));
+            _lastSentAt = time.GetTimestamp();
+        }
+
+        _page = null;
+        _account.Reset();
+    }
 }

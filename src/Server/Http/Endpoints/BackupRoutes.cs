@@ -77,6 +77,7 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
             {
                 Task write = context.Response.Body.WriteAsync(bytes, context.RequestAborted).AsTask();
                 await write.WaitAsync(ClientTimeout, context.RequestAborted);
+                context.GetAccount().Sending.End();
             }
             catch (TimeoutException)
             {

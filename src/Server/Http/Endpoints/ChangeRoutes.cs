@@ -1,5 +1,4 @@
 using System.Diagnostics.CodeAnalysis;
-using System.Net;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Connections;
@@ -18,18 +17,19 @@ namespace Diststore.Server.Http.Endpoints;
 /// <c>GET /v1/changes</c>: streams each key's latest change after a position, in log order. A <i>live</i> stream, the
 /// default, then goes on with new changes as they are committed. With <c>live=false</c> the stream ends instead.
 /// </summary>
-internal sealed partial class ChangeRoutes(
+internal sealed class ChangeRoutes(
     IDiststore diststore,
     ServerOptions options,
     ConnectionLimit connections,
     TimeProvider time,
-    ILogger<ChangeRoutes> logger,
+    HttpScheduler scheduler,
+    ILogger<ChangeFeed> logger,
     IHostApplicationLifetime lifetime
 )
 {
     private const string LastEventId = "Last-Event-ID";
 
-    private readonly ChangeFeed _feed = new(diststore, options, time, lifetime.ApplicationStopping);
+    private readonly ChangeFeed _feed = new(diststore, scheduler, logger, lifetime.ApplicationStopping);
 
     private int _openStreams; // interlocked
 
@@ -170,9 +170,8 @@ internal sealed partial class ChangeRoutes(
         }
         catch (OperationCanceledException)
         {
-            // The client disconnected, the stream was evicted, or this process is stopping. The text below names only
-            // the stop, because after the other two causes no client reads the text: the client is gone, or the
-            // response has started and WriteUnavailableAsync aborts it.
+            // The client has disconnected, or this process is stopping. If the response has started,
+            // WriteUnavailableAsync aborts the connection instead.
             await ResponseWriter.WriteUnavailableAsync(
                 context,
                 ProblemType.ReadUnavailable,
@@ -192,81 +191,39 @@ internal sealed partial class ChangeRoutes(
             context.RequestAborted,
             lifetime.ApplicationStopping
         );
-        var watcher = new ChangeWatcher(ended, filter);
-        try
-        {
-            var source = new ChangeSource(diststore, _feed, watcher, since, ended.Token);
-            await RespondAsync(context, source, isLive, ended.Token);
-        }
-        finally
-        {
-            _feed.Release(watcher);
-            if (watcher.IsEvicted)
-            {
-                LogEvicted(
-                    context.Connection.RemoteIpAddress,
-                    context.Connection.RemotePort,
-                    options.ChangeHoldGrace.TotalSeconds,
-                    since
-                );
-            }
-        }
-    }
-
-    private async Task RespondAsync(
-        HttpContext context,
-        ChangeSource source,
-        bool isLive,
-        CancellationToken cancellationToken
-    )
-    {
-        // The first read only decides the status code, so its page is released unsent. The stream then reads from the
-        // same position, and usually finds that page in the cache. ReadAsync returns null only after a timeout, and
-        // this call has none.
-        FeedPage? firstPage = await source.ReadAsync(wait: TimeSpan.Zero, Timeout.InfiniteTimeSpan);
-        ChangesResult first = firstPage!.Result;
-        source.Release();
+        var stream = new ChangeStream(context, since, filter, _feed, scheduler, options, time);
+        ChangesResult first = await stream.StartAsync(ended.Token);
         if (ToProblem(first) is { } problem)
         {
             await Problems.WriteAsync(context, problem);
             return;
         }
 
-        ChangeFormat format = ChangeFormat.Of(context.Request);
-        ResponseWriter.SetStreamHeaders(context, format.ContentType, first.Node);
+        ResponseWriter.SetStreamHeaders(context, stream.Format.ContentType, first.Node);
         if (context.Request.IsHead())
         {
             return;
         }
 
-        ResumeToken start = source.Position;
-        var sink = new StreamSink(context.Response.BodyWriter, options.ChangeReadTimeout, time, cancellationToken);
-        try
+        // Send the headers now, even if no change follows.
+        await context.Response.BodyWriter.FlushAsync();
+        LogPosition? until = isLive ? null : await GetEndAsync(ended.Token);
+        if (!await stream.RunAsync(until, ended.Token))
         {
-            // Send the headers now, even if no change follows.
-            await sink.FlushAsync();
-            LogPosition? until = isLive ? null : await source.GetEndAsync();
-            var stream = new ChangeStream(source, format, sink, options, time, logger);
-            bool isComplete = await stream.RunAsync(until, cancellationToken);
-            if (!isComplete)
-            {
-                // Break the connection. After a clean end of the response, the client would assume that it has all
-                // changes.
-                context.Abort();
-            }
-        }
-        catch (ClientTooSlowException)
-        {
-            ConnectionInfo client = context.Connection;
-            LogTooSlow(
-                client.RemoteIpAddress,
-                client.RemotePort,
-                options.ChangeReadTimeout.TotalSeconds,
-                start,
-                source.Position
-            );
+            // After a clean end of the response, the client would assume that it has all changes.
             context.Abort();
         }
+    }
+
+    // Returns the position at which a stream with live=false ends: the primary's applied position, which every listing
+    // reports. If no primary responds, the stream ends when a read finds no further change.
+    private async Task<LogPosition> GetEndAsync(CancellationToken cancellationToken)
+    {
+        ListResult listing = await diststore.ListAsync(
+            new ListQuery(Prefix: "", After: null, Limit: 1),
+            cancellationToken
+        );
+        return listing.IsAvailable ? listing.Position : new LogPosition(long.MaxValue, long.MaxValue);
     }
 
     // Returns null if the read has succeeded.
@@ -291,26 +248,4 @@ internal sealed partial class ChangeRoutes(
             ),
             _ => null,
         };
-
-    [LoggerMessage(
-        1001,
-        LogLevel.Warning,
-        "Disconnected the watcher {Address}:{Port}: it read nothing for {Seconds} s. "
-            + "It started after {Since} and reached about {Position}."
-    )]
-    private partial void LogTooSlow(
-        IPAddress? address,
-        int port,
-        double seconds,
-        ResumeToken since,
-        ResumeToken position
-    );
-
-    [LoggerMessage(
-        1003,
-        LogLevel.Warning,
-        "Disconnected the watcher {Address}:{Port}: it held a page for over {Seconds} s "
-            + "while others waited for memory. It started after {Since}."
-    )]
-    private partial void LogEvicted(IPAddress? address, int port, double seconds, ResumeToken since);
 }

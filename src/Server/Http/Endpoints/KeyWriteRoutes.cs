@@ -17,7 +17,7 @@ namespace Diststore.Server.Http.Endpoints;
 /// Writes of one key at <c>/v1/kv/{key}</c>: <c>PUT</c> stores a value, <c>DELETE</c> deletes it, <c>PATCH</c> changes
 /// its expiry, and <c>POST</c> adds to a number.
 /// </summary>
-internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions options, MemoryLimiter memory)
+internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions options)
 {
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
@@ -54,7 +54,7 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
             return length > 0;
         }
 
-        // The length is unknown if the body is chunked, or if an HTTP/2 request does not end with its headers.
+        // The length is unknown if the body is chunked.
         return context.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody;
     }
 
@@ -129,8 +129,8 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
     private async Task PutAsync(HttpContext context, Write write, string? idempotencyKey)
     {
         HttpRequest request = context.Request;
-        using MemoryLease lease = memory.OpenForBody(request.ContentLength);
-        (byte[]? value, ApiProblem? error) = await RequestBody.ReadValueAsync(request, options.MaxValueBytes, lease);
+        ClientAccount account = context.GetAccount();
+        (byte[]? value, ApiProblem? error) = await RequestBody.ReadValueAsync(request, options.MaxValueBytes, account);
         if (value is null)
         {
             await Problems.WriteAsync(context, error!);

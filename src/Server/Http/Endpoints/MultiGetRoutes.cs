@@ -14,12 +14,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary><c>POST /v1/read</c>: reads many keys.</summary>
-internal sealed class MultiGetRoutes(
-    IDiststore diststore,
-    RequestStats stats,
-    ServerOptions options,
-    MemoryLimiter memory
-)
+internal sealed class MultiGetRoutes(IDiststore diststore, RequestStats stats, ServerOptions options)
 {
     // The size of the JSON around the entries.
     private const int ResponseOverheadBytes = 64;
@@ -52,23 +47,21 @@ internal sealed class MultiGetRoutes(
             return;
         }
 
-        string[]? keys = null;
-        using (MemoryLease lease = memory.OpenForBody(context.Request.ContentLength))
+        ClientAccount account = context.GetAccount();
+        (byte[]? body, ApiProblem? error) = await JsonBody.ReadAsync(context.Request, account);
+        if (body is null || !MultiGetBody.TryRead(body, out string[]? keys, out error))
         {
-            (byte[]? body, ApiProblem? error) = await JsonBody.ReadAsync(context.Request, lease);
-            if (body is null || !MultiGetBody.TryRead(body, out keys, out error))
-            {
-                await Problems.WriteAsync(context, error!);
-                return;
-            }
-
-            if (RequestAccess.ProblemWithReads(context, keys) is { } denied)
-            {
-                await Problems.WriteAsync(context, denied);
-                return;
-            }
+            await Problems.WriteAsync(context, error!);
+            return;
         }
 
+        if (RequestAccess.ProblemWithReads(context, keys) is { } denied)
+        {
+            await Problems.WriteAsync(context, denied);
+            return;
+        }
+
+        account.Release(body.Length);
         await ReadAsync(context, new MultiGetRequest(keys, readOptions));
     }
 
@@ -111,38 +104,16 @@ internal sealed class MultiGetRoutes(
         NodeHeaders.Set(headers, result.Read);
         int maxBodyBytes =
             ResponseOverheadBytes + result.Entries.Select((entry, i) => MaxJsonBytes(keys[i], entry)).Sum();
-        if (maxBodyBytes > ResponseWriter.PieceBytes)
+
+        // A long body is reserved before it is created, so that a refusal costs little.
+        bool isLong = maxBodyBytes > ResponseWriter.PieceBytes;
+        if (isLong && !context.GetAccount().TryReserve(maxBodyBytes + ResponseWriter.BufferedBytes))
         {
-            return SendLargeAsync(context, query, result, maxBodyBytes);
+            return Problems.WriteAsync(context, ApiProblem.Busy);
         }
 
         ReadOnlyMemory<byte> body = JsonText.WriteObject(json => WriteEntries(json, keys, result), maxBodyBytes);
-        return ResponseWriter.SendAsync(context, body, ignoresMemoryLimit: false);
-    }
-
-    // Reserves memory for the largest possible body and for Kestrel's buffer, before it creates the body. If the memory
-    // is not available, drops the result, so that the request holds no values while it waits for memory. MemoryWait
-    // then reads the keys again.
-    private async Task SendLargeAsync(
-        HttpContext context,
-        MultiGetRequest query,
-        MultiGetResult result,
-        int maxBodyBytes
-    )
-    {
-        using MemoryLease lease = MemoryWait.Open(context, memory);
-        int neededBytes = maxBodyBytes + ResponseWriter.BufferedBytes;
-        if (!lease.TryGrowTo(neededBytes))
-        {
-            await MemoryWait.RetryOrRejectAsync(context, neededBytes, retry: () => ReadAsync(context, query));
-            return;
-        }
-
-        ReadOnlyMemory<byte> body = JsonText.WriteObject(json => WriteEntries(json, query.Keys, result), maxBodyBytes);
-
-        // The real size of the body is known now, so release the unused part of the reservation.
-        lease.Release(maxBodyBytes - body.Length);
-        await ResponseWriter.SendAsync(context, body, lease);
+        return ResponseWriter.SendAsync(context, body, ignoresMemoryLimit: isLong);
     }
 
     private static void WriteEntries(Utf8JsonWriter json, string[] keys, MultiGetResult result)

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
@@ -14,13 +13,12 @@ namespace Diststore.Server.Http.Endpoints;
 
 /// <summary>
 /// <c>GET /list</c>: streams all keys of one node. The next page of keys is fetched from the node only after the
-/// previous page has been sent. Each page reserves memory in the <see cref="MemoryLimiter"/>, which disconnects slow
-/// clients when memory is scarce.
+/// previous page has been sent. A listing reserves the memory of one page for all its time, so that it cannot be
+/// refused halfway.
 /// </summary>
 internal sealed class NodeKeyRoutes(
     INodeAccess nodes,
     ServerOptions options,
-    MemoryLimiter memory,
     TimeProvider time,
     IHostApplicationLifetime lifetime
 )
@@ -29,16 +27,9 @@ internal sealed class NodeKeyRoutes(
     // strings. The third MiB is for the lines of the response.
     private const long PageBytes = 3 * 1024 * 1024;
 
-    // Lines are sent in pieces of about this size.
-    private const int PieceBytes = 8 * 1024;
-
     // The code points on both sides of the range of UTF-16 surrogates, which cannot occur in a key.
     private const int LastBeforeSurrogates = 0xD7FF;
     private const int FirstAfterSurrogates = 0xE000;
-
-    // The maximum wait for the memory of a page. The MemoryLimiter needs at least one RateWindow to detect and
-    // disconnect slow clients. This wait is longer, so that the memory of such clients becomes free in time.
-    private static readonly TimeSpan MemoryTimeout = 3 * MemoryLimiter.RateWindow;
 
     private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(200);
 
@@ -63,10 +54,9 @@ internal sealed class NodeKeyRoutes(
 
             await ServeAsync(context, node);
         }
-        catch (Exception exception) when (exception is OperationCanceledException or ClientTooSlowException)
+        catch (OperationCanceledException)
         {
-            // The client disconnected or reads nothing, or this process is stopping. The text below names only the
-            // stop, because a client that has disconnected or reads nothing never sees the text. If the response has
+            // The client has disconnected, or this process is stopping. If the response has
             // started, WriteUnavailableAsync aborts the connection instead.
             await ResponseWriter.WriteUnavailableAsync(
                 context,
@@ -87,33 +77,26 @@ internal sealed class NodeKeyRoutes(
             lifetime.ApplicationStopping
         );
 
-        // ChangeReadTimeout ends a response whose client reads nothing. Despite its name, it applies to listings too.
-        var sink = new StreamSink(context.Response.BodyWriter, options.ChangeReadTimeout, time, ended.Token);
+        // A connection gets at most half of the budget.
+        ClientAccount account = context.GetAccount();
+        if (!account.TryReserve(Math.Min(PageBytes, options.MaxBytesInFlight / 2)))
+        {
+            await Problems.WriteAsync(context, ApiProblem.Busy);
+            return;
+        }
+
         PageStart? start = new PageStart(node, After: null);
         while (start is not null)
         {
-            // Each page has its own lease, so the listing holds no memory while it waits for memory.
-            using MemoryLease lease = memory.Open(MemoryUse.Response);
-
-            // The MemoryLimiter gives responses at most half of its MaxBytes, so a larger reservation would fail.
-            long reservedBytes = Math.Min(PageBytes, memory.MaxBytes / 2);
-            if (!await lease.AcquireAsync(reservedBytes, MemoryTimeout, ended.Token))
-            {
-                // If the response has started, Problems.WriteAsync aborts the connection. After a clean end, the client
-                // would assume that it has all keys.
-                await Problems.WriteAsync(context, ApiProblem.Busy);
-                return;
-            }
-
-            start = await ServePageAsync(context, sink, lease, start.Value, ended.Token);
+            ended.Token.ThrowIfCancellationRequested();
+            start = await ServePageAsync(context, start.Value, ended.Token);
+            account.Sending.End();
         }
     }
 
     // Sends one page. Returns the start of the next page, or null if the response is complete or has failed.
     private async Task<PageStart?> ServePageAsync(
         HttpContext context,
-        StreamSink sink,
-        MemoryLease lease,
         PageStart start,
         CancellationToken cancellationToken
     )
@@ -137,9 +120,15 @@ internal sealed class NodeKeyRoutes(
             }
         }
 
-        await using CancellationTokenRegistration abortIfSlow = ResponseWriter.AbortIfTooSlow(context, lease);
-        await SendAsync(sink, page, lease);
-        return page.Next is null ? null : new PageStart(page.Node, page.Next);
+        var lines = new ChunkedBuffer();
+        foreach (string key in page.Keys)
+        {
+            Encoding.UTF8.GetBytes(Line(key), lines);
+        }
+
+        PageStart? next = page.Next is null ? null : new PageStart(page.Node, page.Next);
+        await lines.SendAsync(context.Response.BodyWriter);
+        return next;
     }
 
     private ApiProblem ToProblem(KeysResult failed, string? node)
@@ -152,27 +141,6 @@ internal sealed class NodeKeyRoutes(
         string type = failed.Outcome == KeysOutcome.Busy ? ProblemType.Busy : ProblemType.ReadUnavailable;
         string? reason = failed.Detail ?? nodes.NotReadyReason;
         return ApiProblem.Unavailable(type, reason ?? "the node does not respond");
-    }
-
-    private static async Task SendAsync(StreamSink sink, KeysResult page, MemoryLease lease)
-    {
-        var lines = new ArrayBufferWriter<byte>(2 * PieceBytes);
-        foreach (string key in page.Keys)
-        {
-            Encoding.UTF8.GetBytes(Line(key), lines);
-            if (lines.WrittenCount >= PieceBytes)
-            {
-                await sink.WriteAsync(lines.WrittenMemory);
-                lease.ReportProgress(lines.WrittenCount);
-                lines.ResetWrittenCount();
-            }
-        }
-
-        await sink.WriteAsync(lines.WrittenMemory);
-
-        // ServeAsync disposes of the lease after this page. Flush before that, so that the page's memory stays reserved
-        // while a slow client reads the rest.
-        await sink.FlushAsync();
     }
 
     // Reads a page. After the first page, retries while the node is busy. The response has then started, so a failed

@@ -20,8 +20,7 @@ internal sealed class PlainRoutes(
     IDiststore diststore,
     IdempotentWriter writer,
     INodeAccess nodes,
-    ServerOptions options,
-    MemoryLimiter memory
+    ServerOptions options
 )
 {
     private static readonly byte[] StoredBody = "stored\n"u8.ToArray();
@@ -149,14 +148,14 @@ internal sealed class PlainRoutes(
     )
     {
         HttpRequest request = context.Request;
-        using MemoryLease lease = memory.OpenForBody(request.ContentLength);
+        ClientAccount account = context.GetAccount();
         if (RequestBody.ProblemWithCondition(request.Headers) is { } badHeaders)
         {
             await Problems.WriteAsync(context, badHeaders);
             return;
         }
 
-        (byte[]? value, ApiProblem? error) = await RequestBody.ReadValueAsync(request, options.MaxValueBytes, lease);
+        (byte[]? value, ApiProblem? error) = await RequestBody.ReadValueAsync(request, options.MaxValueBytes, account);
         if (value is null)
         {
             await Problems.WriteAsync(context, error!);
@@ -169,14 +168,14 @@ internal sealed class PlainRoutes(
 
     private async Task StoreFormAsync(HttpContext context, bool isLocalOnly, string? node, string? idempotencyKey)
     {
-        using MemoryLease lease = memory.OpenForBody(context.Request.ContentLength);
+        ClientAccount account = context.GetAccount();
         if (RequestBody.ProblemWithCondition(context.Request.Headers) is { } badHeaders)
         {
             await Problems.WriteAsync(context, badHeaders);
             return;
         }
 
-        (PostedForm? form, ApiProblem? error) = await PostedForm.ReadAsync(context.Request, options, lease);
+        (PostedForm? form, ApiProblem? error) = await PostedForm.ReadAsync(context.Request, options, account);
         if (form is null)
         {
             await Problems.WriteAsync(context, error!);

@@ -12,7 +12,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary><c>POST /v1/transaction</c>: applies several operations atomically if all conditions hold.</summary>
-internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions options, MemoryLimiter memory)
+internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions options)
 {
     public async Task InvokeAsync(HttpContext context, RequestTarget target)
     {
@@ -25,15 +25,15 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
             return;
         }
 
-        using MemoryLease lease = memory.OpenForBody(context.Request.ContentLength);
-        (byte[]? body, ApiProblem? error) = await JsonBody.ReadAsync(context.Request, lease);
+        ClientAccount account = context.GetAccount();
+        (byte[]? body, ApiProblem? error) = await JsonBody.ReadAsync(context.Request, account);
         if (body is null)
         {
             await Problems.WriteAsync(context, error!);
             return;
         }
 
-        error = TransactionBody.Read(body, options.MaxValueBytes, lease, out Transaction? transaction);
+        error = TransactionBody.Read(body, options.MaxValueBytes, account, out Transaction? transaction);
         if (transaction is null)
         {
             await Problems.WriteAsync(context, error!);
@@ -88,6 +88,7 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
             byte[] body = JsonText.Serialize(new TransactionResponse(results));
 
             // The transaction is committed, so the memory limit must not turn its response into "busy".
+            context.GetAccount().Charge(body.Length);
             return ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, ignoresMemoryLimit: true);
         }
     }

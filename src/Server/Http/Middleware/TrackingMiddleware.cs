@@ -9,8 +9,8 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Diststore.Server.Http.Middleware;
 
 /// <summary>
-/// Marks the connection as busy during a request, so that it is not closed as idle. Afterwards records the request in
-/// the metrics and in the stats of <c>/v1/activity</c>.
+/// Marks the connection as busy during a request, so that it is not closed as idle. Afterwards releases the memory of
+/// the request, and records it in the metrics and in the stats of <c>/v1/activity</c>.
 /// </summary>
 internal sealed class TrackingMiddleware(
     RequestDelegate next,
@@ -19,24 +19,9 @@ internal sealed class TrackingMiddleware(
     TimeProvider time
 )
 {
-    public Task InvokeAsync(HttpContext context)
+    public async Task InvokeAsync(HttpContext context)
     {
         TrackedConnection connection = context.Features.GetRequiredFeature<TrackedConnection>();
-        if (connection.Http2 is { } requests)
-        {
-            return ServeHttp2Async(context, connection, requests);
-        }
-
-        return ServeAsync(context, connection);
-    }
-
-    // This is a separate method because its lambda needs a closure. If the lambda were in InvokeAsync, HTTP/1.1
-    // requests would allocate the closure too.
-    private Task ServeHttp2Async(HttpContext context, TrackedConnection connection, Http2Requests requests) =>
-        requests.ServeAsync(context, streamContext => ServeAsync(streamContext, connection));
-
-    private async Task ServeAsync(HttpContext context, TrackedConnection connection)
-    {
         if (!connection.TryBeginRequest())
         {
             // The connection was idle and is being closed to make room for another one.
@@ -52,6 +37,7 @@ internal sealed class TrackingMiddleware(
         }
         finally
         {
+            connection.Account.Reset();
             connection.EndRequest();
             TimeSpan duration = time.GetElapsedTime(startedAt, connection.LastEndedAt);
             instruments.OnEnded(context, route, duration);

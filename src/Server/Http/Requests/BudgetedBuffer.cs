@@ -13,31 +13,34 @@ internal enum BufferResult
     /// <summary>The buffer would exceed its maximum length.</summary>
     TooLong = 1,
 
-    /// <summary>The <see cref="MemoryLimiter"/> has no memory left.</summary>
+    /// <summary>The <see cref="MemoryBudget"/> has no memory left.</summary>
     OutOfMemoryBudget = 2,
 }
 
 /// <summary>
-/// Collects a request's body in <i>segments</i> (arrays), and reserves their memory in <paramref name="lease"/> before
-/// allocating them. The size of the first segment starts at <see cref="FirstBytes"/> and doubles up to
-/// <see cref="MemoryLimiter.StepBytes"/>, so that a slow client holds little memory. Each later segment has
-/// <see cref="MemoryLimiter.StepBytes"/>. If <paramref name="expectedBytes"/>, the request's Content-Length, is known
-/// and fits into one segment, that segment becomes the result without a copy.
+/// Collects a request's body in <i>segments</i> (arrays), and reserves their memory in <paramref name="account"/>
+/// before allocating them. The size of the first segment starts at <see cref="FirstBytes"/> and doubles up to
+/// <see cref="SegmentBytes"/>, so that a slow client holds little memory. Each later segment has
+/// <see cref="SegmentBytes"/>. If <paramref name="expectedBytes"/>, the request's Content-Length, is known and fits
+/// into one segment, that segment becomes the result without a copy.
 /// </summary>
-internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expectedBytes) : IDisposable
+internal sealed class BudgetedBuffer(ClientAccount account, int maxBytes, long? expectedBytes) : IDisposable
 {
     /// <summary>The initial size of the first segment in bytes, unless a shorter body is expected.</summary>
     public const int FirstBytes = 4 * 1024;
 
+    /// <summary>The size of a full segment in bytes.</summary>
+    public const int SegmentBytes = 64 * 1024;
+
     private readonly List<byte[]> _segments = [];
-    private readonly bool _fitsOneSegment = expectedBytes <= MemoryLimiter.StepBytes; // false if expectedBytes is null
+    private readonly bool _fitsOneSegment = expectedBytes <= SegmentBytes; // false if expectedBytes is null
     private int _firstSegmentSize; // the bytes that may be used; the rented array itself can be longer
     private int _usedInLastSegment; // bytes
 
     /// <summary>The number of bytes that were added.</summary>
     public int Length { get; private set; }
 
-    private int MaxFirstSegmentSize => _fitsOneSegment ? (int)expectedBytes! : MemoryLimiter.StepBytes;
+    private int MaxFirstSegmentSize => _fitsOneSegment ? (int)expectedBytes! : SegmentBytes;
 
     // True if the first segment has exactly the expected length of the body, so that ToArray can return it. Allocate
     // does not rent such a segment from the array pool, so Dispose must not return it to the pool.
@@ -96,7 +99,7 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
             reserved += SizeOf(i);
         }
 
-        lease.Release(reserved - Length);
+        account.Release(reserved - Length);
         return all;
     }
 
@@ -112,7 +115,7 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
         _segments.Clear();
     }
 
-    private int SizeOf(int segment) => segment > 0 ? MemoryLimiter.StepBytes : _firstSegmentSize;
+    private int SizeOf(int segment) => segment > 0 ? SegmentBytes : _firstSegmentSize;
 
     // Enlarges the first segment up to its maximum, then adds segments.
     private bool TryGrow(int incomingBytes)
@@ -130,7 +133,7 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
         int needed = _usedInLastSegment + Math.Min(incomingBytes, MaxFirstSegmentSize);
         int powerOfTwo = (int)BitOperations.RoundUpToPowerOf2((uint)needed);
         int size = Math.Min(MaxFirstSegmentSize, Math.Max(FirstBytes, powerOfTwo));
-        if (!lease.TryAcquire(size - _firstSegmentSize))
+        if (!account.TryReserve(size - _firstSegmentSize))
         {
             return false;
         }
@@ -150,12 +153,12 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
 
     private bool TryAddSegment()
     {
-        if (!lease.TryAcquire(MemoryLimiter.StepBytes))
+        if (!account.TryReserve(SegmentBytes))
         {
             return false;
         }
 
-        _segments.Add(Allocate(MemoryLimiter.StepBytes));
+        _segments.Add(Allocate(SegmentBytes));
         _usedInLastSegment = 0;
         return true;
     }

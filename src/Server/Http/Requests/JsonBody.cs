@@ -44,9 +44,12 @@ internal static class JsonBody
     };
 
     /// <summary>
-    /// Returns the bytes of a request's body, or an error. Reserves the body's memory in <paramref name="lease"/>.
+    /// Returns the bytes of a request's body, or an error. Reserves the body's memory in <paramref name="account"/>.
     /// </summary>
-    public static async ValueTask<(byte[]? Body, ApiProblem? Error)> ReadAsync(HttpRequest request, MemoryLease lease)
+    public static async ValueTask<(byte[]? Body, ApiProblem? Error)> ReadAsync(
+        HttpRequest request,
+        ClientAccount account
+    )
     {
         if (!IsJson(request.ContentType))
         {
@@ -60,7 +63,7 @@ internal static class JsonBody
             return (null, error);
         }
 
-        return await RequestBody.ReadAsync(request, MaxBytes, lease, ApiProblem.BodyTooLarge(MaxBytes));
+        return await RequestBody.ReadAsync(request, MaxBytes, account, ApiProblem.BodyTooLarge(MaxBytes));
     }
 
     /// <summary>Deserializes a body. The error names the JSON path of the first invalid value.</summary>

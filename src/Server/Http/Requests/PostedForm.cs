@@ -28,12 +28,12 @@ internal sealed record PostedForm(string Key, byte[] Value, string ContentType, 
     );
 
     /// <summary>
-    /// Returns the form in a request's body, or an error. Reserves the form's memory in <paramref name="lease"/>.
+    /// Returns the form in a request's body, or an error. Reserves the form's memory in <paramref name="account"/>.
     /// </summary>
     public static async ValueTask<(PostedForm? Form, ApiProblem? Error)> ReadAsync(
         HttpRequest request,
         ServerOptions options,
-        MemoryLease lease
+        ClientAccount account
     )
     {
         if (!MediaTypeHeaderValue.TryParse(request.ContentType, out MediaTypeHeaderValue? type))
@@ -52,7 +52,7 @@ internal sealed record PostedForm(string Key, byte[] Value, string ContentType, 
         (byte[]? body, ApiProblem? error) = await RequestBody.ReadAsync(
             request,
             maxBytes,
-            lease,
+            account,
             ApiProblem.ValueTooLarge(options.MaxValueBytes)
         );
         if (body is null)
@@ -80,7 +80,7 @@ internal sealed record PostedForm(string Key, byte[] Value, string ContentType, 
         // The form has its own copy of the value, and the body is no longer needed. So keep only the value's size
         // reserved.
         int valueBytes = form?.Value.Length ?? 0;
-        lease.Release(body.Length - valueBytes);
+        account.Release(body.Length - valueBytes);
         return (form, error);
     }
 }

@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.IO.Pipelines;
-using Diststore.Server.Connections;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Limits;
 using Microsoft.AspNetCore.Http;
@@ -13,12 +12,12 @@ internal static class RequestBody
 {
     /// <summary>
     /// Checks the headers of a body that is the value of an entry, and reads it. Returns the value or an error.
-    /// Reserves the value's memory in <paramref name="lease"/>.
+    /// Reserves the value's memory in <paramref name="account"/>.
     /// </summary>
     public static ValueTask<(byte[]? Value, ApiProblem? Error)> ReadValueAsync(
         HttpRequest request,
         int maxBytes,
-        MemoryLease lease
+        ClientAccount account
     )
     {
         if (ProblemWithHeaders(request) is { } badHeaders)
@@ -26,7 +25,7 @@ internal static class RequestBody
             return new((null, badHeaders));
         }
 
-        return ReadAsync(request, maxBytes, lease, ApiProblem.ValueTooLarge(maxBytes));
+        return ReadAsync(request, maxBytes, account, ApiProblem.ValueTooLarge(maxBytes));
     }
 
     /// <summary>
@@ -36,7 +35,7 @@ internal static class RequestBody
     public static async ValueTask<(byte[]? Value, ApiProblem? Error)> ReadAsync(
         HttpRequest request,
         int maxBytes,
-        MemoryLease lease,
+        ClientAccount account,
         ApiProblem tooLong
     )
     {
@@ -45,15 +44,15 @@ internal static class RequestBody
             return (null, tooLong);
         }
 
-        using var buffer = new BudgetedBuffer(lease, maxBytes, request.ContentLength);
-        ApiProblem? error = await FillAsync(buffer, request, lease, tooLong);
+        using var buffer = new BudgetedBuffer(account, maxBytes, request.ContentLength);
+        ApiProblem? error = await FillAsync(buffer, request, account, tooLong);
         if (error is null)
         {
             return (buffer.ToArray(), null);
         }
 
         // Release the memory now, because a slow client can delay the end of the request.
-        lease.Dispose();
+        account.Reset();
         return (null, error);
     }
 
@@ -92,36 +91,23 @@ internal static class RequestBody
     private static async ValueTask<ApiProblem?> FillAsync(
         BudgetedBuffer buffer,
         HttpRequest request,
-        MemoryLease lease,
+        ClientAccount account,
         ApiProblem tooLong
     )
     {
         PipeReader reader = request.BodyReader;
-        ClientProgress? client = request.HttpContext.Features.Get<ClientProgress>();
         try
         {
             while (true)
             {
                 if (!reader.TryRead(out ReadResult read))
                 {
-                    client?.BeginWaitingForBody();
-                    if (buffer.Length == 0)
-                    {
-                        // A client that has sent no byte of its body holds no memory, so the memory limiter's minimum
-                        // rate does not apply. Such a client is disconnected only if the process is short of
-                        // connections.
-                        read = await reader.ReadAsync();
-                    }
-                    else
-                    {
-                        read = await ReadAtMinimumRateAsync(reader, lease);
-                    }
+                    account.Receiving.BeginWait();
+                    read = await reader.ReadAsync();
+                    account.Receiving.EndWait();
                 }
 
-                lease.ReportProgress(read.Buffer.Length);
-                client?.OnBodyReceived(read.Buffer.Length);
-                // A read is cancelled only if the client is slower than the minimum rate.
-                ApiProblem? error = read.IsCanceled ? ApiProblem.TooSlow : Append(buffer, read.Buffer, tooLong);
+                ApiProblem? error = Append(buffer, read.Buffer, tooLong);
                 reader.AdvanceTo(read.Buffer.End);
                 if (error is not null || read.IsCompleted)
                 {
@@ -136,8 +122,7 @@ internal static class RequestBody
         }
         finally
         {
-            client?.EndBody();
-            lease.StopEnforcingRate();
+            account.Receiving.End();
         }
     }
 
@@ -153,16 +138,5 @@ internal static class RequestBody
         }
 
         return null;
-    }
-
-    // Reads, and returns a result with IsCanceled if the memory limiter finds the client too slow. Uses
-    // CancelPendingRead instead of passing a cancellation token to ReadAsync. If a cancellation token ended the read,
-    // Kestrel would assume that the read is still in progress.
-    private static async ValueTask<ReadResult> ReadAtMinimumRateAsync(PipeReader reader, MemoryLease lease)
-    {
-        await using CancellationTokenRegistration tooSlow = lease
-            .EnforceMinimumRate()
-            .UnsafeRegister(static state => ((PipeReader)state!).CancelPendingRead(), reader);
-        return await reader.ReadAsync();
     }
 }

@@ -12,15 +12,15 @@ internal sealed class TransactionBody
 
     /// <summary>
     /// Converts a body to a transaction. Returns the error, or null. Reserves the memory of the decoded values in
-    /// <paramref name="lease"/>.
+    /// <paramref name="account"/>.
     /// </summary>
-    public static ApiProblem? Read(byte[] body, int maxValueBytes, MemoryLease lease, out Transaction? transaction)
+    public static ApiProblem? Read(byte[] body, int maxValueBytes, ClientAccount account, out Transaction? transaction)
     {
         transaction = null;
 
         // The decoded values take at most three quarters of the body, because four characters of Base64 become three
         // bytes.
-        if (!lease.TryAcquire(body.Length / 4 * 3))
+        if (!account.TryReserve(body.Length / 4 * 3))
         {
             return ApiProblem.Busy;
         }

@@ -1,6 +1,4 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Nodes;
-using Diststore.Core.Replication;
 using Diststore.Server.Limits;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
@@ -81,22 +79,12 @@ internal sealed record ApiProblem(
             Detail = $"the body is longer than the limit of {maxBytes} bytes",
         };
 
-    /// <summary>The error for a request for which the <see cref="MemoryLimiter"/> has too little memory left.</summary>
+    /// <summary>The error for a request for which the <see cref="MemoryBudget"/> has too little memory left.</summary>
     public static ApiProblem Busy { get; } =
         new(
             StatusCodes.Status503ServiceUnavailable,
             ProblemType.Busy,
             "busy: requests and responses in progress use all of Limits:MaxBytesInFlight; nothing was done, try again",
-            ClosesConnection: true
-        );
-
-    /// <summary>The error for a body that arrived too slowly while other requests needed memory.</summary>
-    public static ApiProblem TooSlow { get; } =
-        new(
-            StatusCodes.Status408RequestTimeout,
-            ProblemType.Malformed,
-            $"the body arrived at less than {MemoryLimiter.MinBytesPerSecond} bytes per second "
-                + "while memory was short; nothing was done",
             ClosesConnection: true
         );
 

@@ -1,6 +1,5 @@
 using System.Net.Mime;
 using System.Text;
-using Diststore.Server.Connections;
 using Diststore.Server.Http.Routing;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Mvc;
@@ -30,10 +29,9 @@ internal static class Problems
         context.Features.Set(error); // for the audit log
         bool isJson = context.Request.Path.StartsWithSegments("/v1", StringComparison.Ordinal);
         SetHeaders(response.Headers, error, isJson);
-        if (error.ClosesConnection && !Http2Requests.IsHttp2(context.Request))
+        if (error.ClosesConnection)
         {
-            // On a connection that stays open, Kestrel would have to read the rest of the request's body. HTTP/2 does
-            // not allow the header Connection.
+            // On a connection that stays open, Kestrel would have to read the rest of the request's body.
             response.Headers.Connection = "close";
         }
 

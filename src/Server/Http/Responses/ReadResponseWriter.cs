@@ -1,9 +1,6 @@
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Nodes;
 using Diststore.Redis.Types;
 using Diststore.Server.Connections;
-using Diststore.Server.Formats;
 using Diststore.Server.Http.Routing;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;

@@ -1,12 +1,13 @@
 using System.Globalization;
 using System.IO.Pipelines;
+using System.Runtime.InteropServices;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Connections;
 using Diststore.Server.Http.Routing;
 using Diststore.Server.Limits;
 using Microsoft.AspNetCore.Http;
-using Microsoft.Extensions.DependencyInjection;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Primitives;
 
 namespace Diststore.Server.Http.Responses;
@@ -16,12 +17,11 @@ internal static class ResponseWriter
 {
     /// <summary>
     /// The size in bytes of the pieces in which a <i>long</i> body is sent, so that Kestrel buffers only a part of the
-    /// body. A body is long if it exceeds this size. With HTTP/2, a body is also long if it has at least
-    /// <see cref="Http2Requests.BufferedBytes"/>, because Kestrel then already waits for the client. The memory of a
+    /// body. A body is long if it exceeds this size. The memory of a
     /// long body is reserved before sending. Any other body is written at once, and memory is reserved only if that
     /// write has to wait for the client.
     /// </summary>
-    public const int PieceBytes = 32 * 1024;
+    public const int PieceBytes = ClientAccount.FreeBytes;
 
     /// <summary>
     /// The maximum that Kestrel buffers for a slow client, in bytes: a full response buffer, plus the one piece whose
@@ -61,7 +61,7 @@ internal static class ResponseWriter
 
     /// <summary>
     /// Writes a response with a body; for HEAD only its headers. Set <paramref name="ignoresMemoryLimit"/> for a
-    /// response that must succeed even if no memory is left.
+    /// response whose memory is counted already, or that must succeed even if no memory is left.
     /// </summary>
     public static Task WriteBodyAsync(
         HttpContext context,
@@ -103,15 +103,9 @@ internal static class ResponseWriter
         headers[KnownHeaders.ResourcePolicy] = KnownHeaders.SameOrigin;
     }
 
-    /// <summary>
-    /// Aborts the request if the <see cref="MemoryLimiter"/> finds its client too slow while memory is scarce. Dispose
-    /// of the returned registration when the request should no longer be aborted.
-    /// </summary>
-    public static CancellationTokenRegistration AbortIfTooSlow(HttpContext context, MemoryLease lease)
-    {
-        CancellationToken tooSlow = lease.EnforceMinimumRate();
-        return tooSlow.UnsafeRegister(static state => ((HttpContext)state!).Abort(), context);
-    }
+    /// <summary>Returns the account of a request's connection. Its bytes are released when the request ends.</summary>
+    public static ClientAccount GetAccount(this HttpContext context) =>
+        context.Features.GetRequiredFeature<TrackedConnection>().Account;
 
     private static ApiProblem ToProblem(in WriteResult result) =>
         result.Outcome switch
@@ -209,9 +203,14 @@ internal static class ResponseWriter
             return Task.CompletedTask;
         }
 
-        if (NeedsPieces(context.Request, body.Length))
+        if (body.Length > PieceBytes)
         {
-            return ReserveAndSendPiecesAsync(context, body, ignoresMemoryLimit);
+            // A range keeps its whole value in memory.
+            int heldBytes = MemoryMarshal.TryGetArray(body, out ArraySegment<byte> part)
+                ? part.Array!.Length
+                : body.Length;
+            bool fits = ignoresMemoryLimit || context.GetAccount().TryReserve(heldBytes + BufferedBytes);
+            return fits ? SendPiecesAsync(response.BodyWriter, body) : Problems.WriteAsync(context, ApiProblem.Busy);
         }
 
         ValueTask<FlushResult> write = response.BodyWriter.WriteAsync(body);
@@ -220,107 +219,26 @@ internal static class ResponseWriter
             return Task.CompletedTask;
         }
 
-        if (ignoresMemoryLimit)
+        // Earlier responses that the client has not read fill Kestrel's buffer. This response has started, so it cannot
+        // become an error.
+        if (!ignoresMemoryLimit && !context.GetAccount().TryReserve(BufferedBytes))
         {
-            return write.AsTask();
-        }
-
-        return ReserveAndWaitForClientAsync(context, write.AsTask());
-    }
-
-    /// <summary>
-    /// Sends a body whose memory is reserved already. <paramref name="lease"/> must hold the size of the body plus
-    /// <see cref="BufferedBytes"/>.
-    /// </summary>
-    public static Task SendAsync(HttpContext context, ReadOnlyMemory<byte> body, MemoryLease lease)
-    {
-        context.Response.Headers.XContentTypeOptions = KnownHeaders.NoSniff;
-        context.Response.ContentLength = body.Length;
-        return SendPiecesAsync(context, body, lease);
-    }
-
-    private static bool NeedsPieces(HttpRequest request, int bodyBytes)
-    {
-        if (bodyBytes > PieceBytes)
-        {
-            return true;
-        }
-
-        return bodyBytes >= Http2Requests.BufferedBytes && Http2Requests.IsHttp2(request);
-    }
-
-    private static async Task ReserveAndSendPiecesAsync(
-        HttpContext context,
-        ReadOnlyMemory<byte> body,
-        bool ignoresMemoryLimit
-    )
-    {
-        using MemoryLease? lease = ignoresMemoryLimit ? null : MemoryWait.Open(context, Limiter(context));
-        if (lease is not null && !lease.TryGrowTo(body.Length + BufferedBytes))
-        {
-            await MemoryWait.RetryOrRejectAsync(context, body.Length + BufferedBytes);
-            return;
-        }
-
-        await SendPiecesAsync(context, body, lease);
-    }
-
-    private static async Task SendPiecesAsync(HttpContext context, ReadOnlyMemory<byte> body, MemoryLease? lease)
-    {
-        PipeWriter writer = context.Response.BodyWriter;
-        for (int start = 0; start < body.Length; start += PieceBytes)
-        {
-            int length = Math.Min(PieceBytes, body.Length - start);
-            ValueTask<FlushResult> write = writer.WriteAsync(body.Slice(start, length));
-            FlushResult flushed;
-            if (write.IsCompletedSuccessfully)
-            {
-                flushed = write.Result;
-            }
-            else
-            {
-                flushed = await WaitForClientAsync(context, write.AsTask(), lease);
-            }
-
-            bool hasClientDisconnected = flushed.IsCompleted;
-            if (hasClientDisconnected)
-            {
-                return;
-            }
-
-            lease?.ReportProgress(length);
-        }
-    }
-
-    // Kestrel buffers the response until the client reads it, so the buffer counts against the memory limit.
-    private static async Task ReserveAndWaitForClientAsync(HttpContext context, Task<FlushResult> write)
-    {
-        using MemoryLease lease = Limiter(context).Open(MemoryUse.Response);
-        if (!lease.TryAcquire(BufferedBytes))
-        {
-            // No memory is left for the buffer. The response has started, so it cannot become an error. The abort
-            // completes the pending write, so the await below does not hang.
             context.Abort();
         }
 
-        await WaitForClientAsync(context, write, lease);
+        return write.AsTask();
     }
 
-    private static async Task<FlushResult> WaitForClientAsync(
-        HttpContext context,
-        Task<FlushResult> write,
-        MemoryLease? lease
-    )
+    private static async Task SendPiecesAsync(PipeWriter writer, ReadOnlyMemory<byte> body)
     {
-        if (lease is null)
+        for (int start = 0; start < body.Length; start += PieceBytes)
         {
-            return await write;
+            int length = Math.Min(PieceBytes, body.Length - start);
+            FlushResult flushed = await writer.WriteAsync(body.Slice(start, length));
+            if (flushed.IsCompleted)
+            {
+                return; // the client has disconnected
+            }
         }
-
-        await using CancellationTokenRegistration abortIfSlow = AbortIfTooSlow(context, lease);
-        return await write;
     }
-
-    private static MemoryLimiter Limiter(HttpContext context) =>
-        context.RequestServices.GetRequiredService<MemoryLimiter>();
 }

@@ -6,12 +6,12 @@ namespace Diststore.Server.Redis.Cluster;
 
 /// <summary>Sends the pipelines of one client, and remembers what each means for the next. Not thread-safe.</summary>
 /// <param name="sender">Sends the pipelines of all clients.</param>
-/// <param name="clientGone">Returns the token that is cancelled when the client has gone.</param>
+/// <param name="clientGone">Cancelled when the client has gone.</param>
 /// <param name="onSlow">Called with each command that was slow at the primary.</param>
 internal sealed class ClientPipelines(
     PipelineSender sender,
-    Func<CancellationToken> clientGone,
-    Action<ClientCommand, TimeSpan> onSlow
+    Action<ClientCommand, TimeSpan> onSlow,
+    CancellationToken clientGone
 )
 {
     // After a command that took longer at the primary, the client's next pipeline waits there behind the faster
@@ -33,12 +33,14 @@ internal sealed class ClientPipelines(
         {
             outcome = await sender.QueryAsync(pipeline, _queryCost);
 
-            // A query that has failed has probably waited among the slow ones.
-            _queryCost = ReportCost(pipeline, outcome) ?? KeySpace.MaxTime;
+            // A query that has failed was probably slow. But if it failed among the slow ones, the next query gets a
+            // new chance. Otherwise a client with quick queries could stay there for good.
+            TimeSpan costOfFailure = _queryCost == KeySpace.MaxTime ? TimeSpan.Zero : KeySpace.MaxTime;
+            _queryCost = ReportCost(pipeline, outcome) ?? costOfFailure;
         }
         else
         {
-            outcome = await sender.WriteAsync(pipeline, _inDoubt, _writeCost, clientGone());
+            outcome = await sender.WriteAsync(pipeline, _inDoubt, _writeCost, clientGone);
             _inDoubt = outcome.InDoubt;
             _writeCost = ReportCost(pipeline, outcome) ?? _writeCost;
         }
@@ -47,23 +49,18 @@ internal sealed class ClientPipelines(
     }
 
     /// <summary>
-    /// Sends one command. Returns the failure of the request or of the command, or else passes on the reply.
+    /// Sends one command, and returns a result that has its reply. Otherwise throws <see cref="CommandException"/>.
     /// </summary>
-    public async Task<Failure?> SendAloneAsync(Command command, Action<byte[]> onReply)
+    public async Task<PipelineResult> SendAloneAsync(Command command)
     {
         PipelineOutcome outcome = await SendAsync([command]);
-        if (outcome.Result?.Results[0].Reply is not { } reply)
+        if (outcome.Result?.Results[0].Reply is null)
         {
-            return outcome.Failure ?? Failure.Unknown("the reply was lost");
+            throw (outcome.Failure ?? Failure.Unknown("the reply was lost")).ToException();
         }
 
-        Failure? failure = Errors.TextOf(reply);
-        if (failure is null)
-        {
-            onReply(reply);
-        }
-
-        return failure;
+        Call.RequireNoError(Errors.TextOf(outcome.Result.Results[0]));
+        return outcome.Result;
     }
 
     // Returns the time of the pipeline's slow commands; null if it has no result.

@@ -1,6 +1,7 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Redis.Cluster;
@@ -42,6 +43,9 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
 
     public ILogger Logger => logger;
 
+    /// <summary>The last time at which this process lost the primary, or the link of its subscribers.</summary>
+    public LastFailure LastFailure { get; } = new();
+
     /// <summary>Starts a loop that outlives the current request. The loop must handle its exceptions.</summary>
     public static void RunInBackground(Func<Task> loop)
     {
@@ -78,6 +82,14 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
         ListResult timedOut = ListResult.Unavailable(node: "", NoAnswer);
         return WithinMaxWaitAsync(store.ListAsync(query), timedOut, maxWait: maxWait);
     }
+
+    /// <summary>Publishes or fetches messages. It waits like <see cref="WithinMaxWaitAsync"/>.</summary>
+    public ValueTask<MessageReply> ExchangeAsync(MessageRequest request, long? began = null) =>
+        WithinMaxWaitAsync(
+            ((IMessageBus)store).ExchangeAsync(request),
+            new MessageReply(MessageOutcome.Unknown),
+            began
+        );
 
     /// <summary>
     /// Returns the result of a call, or <paramref name="late"/> if <see cref="MaxWait"/> has passed since the timestamp

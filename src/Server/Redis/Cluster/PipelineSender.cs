@@ -1,5 +1,6 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Server.Redis.Cluster;
 
@@ -27,6 +28,7 @@ internal sealed class PipelineSender
     private readonly int _maxValueBytes;
     private readonly PipelineCoalescer _writes;
     private readonly PipelineCoalescer _queries;
+    private readonly ReplyConfirmer _confirmer;
 
     /// <param name="cluster">The cluster.</param>
     /// <param name="random">Creates tokens. Must be thread-safe if sessions run on several threads.</param>
@@ -37,6 +39,7 @@ internal sealed class PipelineSender
         _random = random;
         _maxValueBytes = maxValueBytes;
         _recentPosition = new RecentPosition(Time);
+        _confirmer = new ReplyConfirmer(cluster);
         _writes = new PipelineCoalescer(Time, SendCoalescedAsync);
         _queries = new PipelineCoalescer(Time, request => SendQueryAsync([.. request.Pipelines], request.Began));
     }
@@ -71,14 +74,25 @@ internal sealed class PipelineSender
         }
 
         bool mayCoalesce = inDoubt is null && expectedCost == TimeSpan.Zero;
-        if (mayCoalesce && await _writes.TrySendAsync(pipeline, began, clientGone) is { } coalesced)
+        if (!mayCoalesce || await _writes.TrySendAsync(pipeline, began, clientGone) is not { } outcome)
         {
-            return coalesced;
+            var request = new CommandRequest([pipeline], NewToken(), _maxValueBytes, expectedCost);
+            outcome = (await SendUntilAnsweredAsync(request, began, clientGone)).Of(index: 0);
         }
 
-        var request = new CommandRequest([pipeline], NewToken(), _maxValueBytes, expectedCost);
-        RequestOutcome outcome = await SendUntilAnsweredAsync(request, began, clientGone);
-        return outcome.Of(index: 0);
+        // Otherwise a client that subscribes after this reply could get the messages. If the primary held back its
+        // answer instead, the other clients of a coalesced request would wait too.
+        if (outcome.Result is { HasPendingMessages: true })
+        {
+            var drain = new MessageRequest(MessageRequestKind.Drain);
+            await _cluster.WithinMaxWaitAsync(
+                ((IMessageBus)_cluster.Store).ExchangeAsync(drain),
+                late: new(MessageOutcome.Unknown),
+                began
+            );
+        }
+
+        return outcome;
     }
 
     /// <summary>
@@ -92,7 +106,11 @@ internal sealed class PipelineSender
         );
         if (mayCoalesce && await _queries.TrySendAsync(pipeline, began, CancellationToken.None) is { } coalesced)
         {
-            return coalesced;
+            // The cause of a failure can be another client's key, so the pipeline gets a second attempt alone.
+            if (coalesced.Result is not null || _cluster.TimeLeft(began, AttemptDeadline) == TimeSpan.Zero)
+            {
+                return coalesced;
+            }
         }
 
         RequestOutcome outcome = await SendQueryAsync([pipeline], began, expectedCost);
@@ -116,6 +134,7 @@ internal sealed class PipelineSender
             late: new QueryResult(Pipelines: null, ClusterCalls.NoAnswer),
             began
         );
+
         return result.Pipelines is null ? FailureOf(request, result.Detail!) : new RequestOutcome(result.Pipelines);
     }
 
@@ -136,7 +155,7 @@ internal sealed class PipelineSender
             return await FenceAsync(request.Pipelines, token, coalesced.Began);
         }
 
-        return outcome.Failure?.Kind == FailureKind.NothingDone ? new RequestOutcome(Results: []) : outcome;
+        return outcome.Failure!.IsNothingDone ? new RequestOutcome(Results: []) : outcome;
     }
 
     // Makes sure that a request cannot take effect later.
@@ -174,7 +193,13 @@ internal sealed class PipelineSender
             _recentPosition.Update(result);
             if (result.Pipelines is not null)
             {
+                _confirmer.OnAnswered(request.IdempotencyToken!, result.Pipelines);
                 return new RequestOutcome(result.Pipelines);
+            }
+
+            if (result.Outcome == WriteOutcome.TooLarge && !request.IsRepeat)
+            {
+                return new RequestOutcome(Results: null, new Failure($"ERR {result.Detail}"));
             }
 
             if (result.Outcome == WriteOutcome.Outdated && request.IsRepeat)

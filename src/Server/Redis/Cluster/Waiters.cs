@@ -178,7 +178,7 @@ internal sealed class Waiters(TimeProvider time)
         lock (_lock)
         {
             _blocked.TryGetValue(sessionId, out Waiter? waiter);
-            waiter?.End(withError ? "UNBLOCKED client unblocked via CLIENT UNBLOCK" : null);
+            waiter?.End(withError ? new Failure("UNBLOCKED client unblocked via CLIENT UNBLOCK") : null);
             return waiter is not null;
         }
     }

@@ -1,69 +1,91 @@
 using Diststore.Core.Model.Health;
+using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.PubSub;
 using Diststore.Server.Redis.Sessions;
+using static Diststore.Server.Redis.Sessions.SessionFlags;
 
 namespace Diststore.Server.Redis.Handlers;
 
-/// <summary>Answers one SENTINEL command, for any name of a master.</summary>
-internal sealed class SentinelCommands(Backend backend, IClient client, RespWriter reply)
+/// <summary>The subcommands of SENTINEL. They answer for any name of a master.</summary>
+internal static class SentinelCommands
 {
-    public async Task<Failure?> ExecuteAsync(byte[][] arguments)
-    {
-        string subcommand = Errors.ToShortText(arguments[1]).ToUpperInvariant(); // too long for Call.Option
-        if (arguments.Length != (subcommand == "MASTERS" ? 2 : 3))
-        {
-            return Errors.UnknownSubcommand(arguments);
-        }
+    public static readonly SessionCommand[] Rows =
+    [
+        Row("get-master-addr-by-name", 3, WriteAddress),
+        Row("master", 3, WriteMaster),
+        Row("masters", 2, WriteMasters),
+        Row("sentinels", 3, WriteSentinels),
+        Row("replicas", 3, static (_, reply) => reply.Array(0)),
+        Row("slaves", 3, static (_, reply) => reply.Array(0)),
+    ];
 
-        PrimaryAnnouncer announcer = backend.Announcer;
+    private static SessionCommand Row(string name, int arity, Action<Master, RespWriter> write) =>
+        new($"sentinel|{name}", arity, SessionFlags.Barrier | NoMulti, async (session, arguments, reply) =>
+            write(await LocateAsync(session, arguments), reply)
+        );
+
+    private static async Task<Master> LocateAsync(Session session, byte[][] arguments)
+    {
+        PrimaryAnnouncer announcer = session.Backend.Announcer;
         if (!announcer.Locate().HasView)
         {
-            await backend.Cluster.GetManyAsync([PrimaryAnnouncer.DefaultName], isStrong: true); // any read elects
+            await session.Backend.Cluster.GetManyAsync([PrimaryAnnouncer.DefaultName], isStrong: true); // any read elects
         }
 
         RedisLocations locations = announcer.Locate();
-        if (!locations.HasView)
+        Call.Require(locations.HasView, Failure.NothingDone(ClusterCalls.NoAnswer).Text);
+        string name = arguments.Length == 3 ? Errors.ToShortText(arguments[2]) : PrimaryAnnouncer.DefaultName;
+        session.Group.AddMasterName(name);
+        Uri address = announcer.MasterOf(locations) ?? new Uri($"redis://{session.Peer.LocalAddress}");
+        return new Master(
+            name,
+            locations.IsPrimaryLost ? null : address,
+            [.. locations.Others.Select(announcer.AddressOf).OfType<Uri>()]
+        );
+    }
+
+    private static void WriteAddress(Master master, RespWriter reply)
+    {
+        if (master.Address is null)
         {
-            return Failure.NothingDone(ClusterCalls.NoAnswer);
+            reply.NullArray();
+            return;
         }
 
-        string name = arguments.Length == 3 ? Errors.ToShortText(arguments[2]) : PrimaryAnnouncer.DefaultName;
-        announcer.AddName(name);
-        Uri master = announcer.MasterOf(locations) ?? new Uri($"redis://{client.LocalAddress}");
-        Uri[] others = [.. locations.Others.Select(announcer.AddressOf).OfType<Uri>()];
-        switch (subcommand)
+        reply.Array(2);
+        reply.Bulks(master.Address.IdnHost, $"{master.Address.Port}");
+    }
+
+    // After the flag s_down, node-redis would not ask the next address. So a lost primary is an error.
+    private static void WriteMaster(Master master, RespWriter reply) =>
+        Describe(
+            reply,
+            master.Name,
+            master.Address ?? throw new CommandException(Errors.LostPrimary),
+            "master",
+            master.Sentinels.Length
+        );
+
+    private static void WriteMasters(Master master, RespWriter reply)
+    {
+        reply.Array(master.Address is null ? 0 : 1);
+        if (master.Address is not null)
         {
-            case "GET-MASTER-ADDR-BY-NAME" when locations.IsPrimaryLost:
-                reply.NullArray();
-                return null;
-            case "GET-MASTER-ADDR-BY-NAME":
-                reply.Array(2);
-                reply.Bulks(master.IdnHost, $"{master.Port}");
-                return null;
-            case "MASTER" when locations.IsPrimaryLost:
-                return Errors.LostPrimary; // after the flag s_down, node-redis would not ask the next address
-            case "MASTER":
-                Describe(name, master, "master", others.Length);
-                return null;
-            case "MASTERS" when !locations.IsPrimaryLost:
-                reply.Array(1);
-                Describe(name, master, "master", others.Length);
-                return null;
-            case "MASTERS" or "REPLICAS" or "SLAVES":
-                reply.Array(0);
-                return null;
-            case "SENTINELS":
-                reply.Array(others.Length);
-                Array.ForEach(others, other => Describe(other.Authority, other, "sentinel", others.Length));
-                return null;
-            default:
-                return Errors.UnknownSubcommand(arguments);
+            WriteMaster(master, reply);
         }
     }
 
-    private void Describe(string name, Uri address, string flags, int otherCount)
+    private static void WriteSentinels(Master master, RespWriter reply)
+    {
+        reply.Array(master.Sentinels.Length);
+        Array.ForEach(master.Sentinels, other =>
+            Describe(reply, other.Authority, other, "sentinel", master.Sentinels.Length)
+        );
+    }
+
+    private static void Describe(RespWriter reply, string name, Uri address, string flags, int otherCount)
     {
         reply.Map(pairs: 5);
         reply.Bulks("name", name);
@@ -72,4 +94,7 @@ internal sealed class SentinelCommands(Backend backend, IClient client, RespWrit
         reply.Bulks("flags", flags);
         reply.Bulks("num-other-sentinels", $"{otherCount}");
     }
+
+    // The address is null while the primary is lost.
+    private sealed record Master(string Name, Uri? Address, Uri[] Sentinels);
 }

@@ -10,10 +10,10 @@ using Diststore.Server.Redis.Sessions;
 namespace Diststore.Server.Redis.Handlers;
 
 /// <summary>
-/// Executes one INFO, CONFIG or WAIT. The figures about the data come from the primary, and all others from this
-/// process. A figure that is unknown is left out. A command writes its reply, or returns the failure.
+/// Executes one INFO or CONFIG GET. The figures about the data come from the primary, and all others from this
+/// process. A figure that is unknown is left out.
 /// </summary>
-internal sealed class ServerInfo(Backend backend, IClient client, int database, RespWriter reply)
+internal sealed class ServerInfo(Session session)
 {
     /// <summary>Clients decide by this version which commands they can use.</summary>
     public const string RedisVersion = "7.4.0";
@@ -35,86 +35,42 @@ internal sealed class ServerInfo(Backend backend, IClient client, int database, 
         "Keyspace",
     ];
 
-    private readonly ClusterCalls _cluster = backend.Cluster;
+    private readonly ClusterCalls _cluster = session.Backend.Cluster;
     private KeyTotals? _totals; // null without an answer of the primary
-    private string _mode = "standalone";
+
+    // StackExchange.Redis requires this of a Sentinel, and begins only those connections with SENTINEL.
+    private string Mode => SentinelCommands.Rows.Contains(session.FirstCommand) ? "sentinel" : "standalone";
 
     private TimeSpan Uptime => _cluster.Time.GetUtcNow() - ProcessStart;
 
     // The policy is that of the selected database, so job queues warn if their database is a cache. "lrm" is Redis'
     // name for "least recently modified". Database 0 is never a cache.
     private string? Policy =>
-        _totals?.CacheGroups.Contains(database) switch
+        _totals?.CacheGroups.Contains(session.Settings.Database) switch
         {
             true => "allkeys-lrm",
-            null when database > 0 => null,
+            null when session.Settings.Database > 0 => null,
             _ => "noeviction",
         };
 
-    public async Task<Failure?> InfoAsync(byte[][] arguments, bool isSentinel)
+    public async ValueTask InfoAsync(byte[][] arguments, RespWriter reply)
     {
-        _mode = isSentinel ? "sentinel" : _mode;
         if (SectionsOf(arguments).Any(static section => section is "Memory" or "Stats" or "Keyspace"))
         {
             await ReadTotalsAsync();
         }
 
-        return Info(arguments);
-    }
-
-    public Failure? Info(byte[][] arguments)
-    {
         reply.Verbatim(string.Join("\r\n", SectionsOf(arguments).Select(TextOf)));
-        return null;
     }
 
-    public async Task<Failure?> ConfigAsync(byte[][] arguments)
+    public async ValueTask ConfigAsync(byte[][] arguments, RespWriter reply)
     {
         if (IsRequested("maxmemory", arguments) || IsRequested("maxmemory-policy", arguments))
         {
             await ReadTotalsAsync();
         }
 
-        return Config(arguments);
-    }
-
-    public Failure? Config(byte[][] arguments)
-    {
-        switch (Call.Option(arguments[1]))
-        {
-            case "GET" when arguments.Length > 2:
-                WriteSettings(arguments);
-                return null;
-            case "SET":
-                return "ERR CONFIG SET failed: clients cannot change the settings of this process";
-            default:
-                return Errors.UnknownSubcommand(arguments);
-        }
-    }
-
-    // Each in-sync master has all acknowledged writes on its disk, so there is nothing to wait for. The primary counts
-    // these masters, because this process learns a second later that the secondary is gone.
-    public async Task<Failure?> WaitAsync(byte[][] arguments, bool countsPrimary)
-    {
-        if (!arguments.Skip(1).All(static argument => Numbers.TryParse(argument, out long number) && number >= 0))
-        {
-            return Errors.NoInteger;
-        }
-
-        ListResult page = await _cluster.ListAsync(ListQuery.OfTotals);
-        if (page.Totals is not { } totals)
-        {
-            return Failure.NothingDone(page.Detail);
-        }
-
-        if (countsPrimary)
-        {
-            reply.Array(2);
-            reply.Integer(1);
-        }
-
-        reply.Integer(totals.InSync - 1);
-        return null;
+        WriteSettings(arguments, reply);
     }
 
     private static IEnumerable<string> SectionsOf(byte[][] arguments)
@@ -133,7 +89,8 @@ internal sealed class ServerInfo(Backend backend, IClient client, int database, 
 
     private async Task ReadTotalsAsync()
     {
-        if (!_cluster.Store.HasLostPrimary)
+        // The handlers of a transaction cannot wait.
+        if (!_cluster.Store.HasLostPrimary && session.Multi is null)
         {
             ListResult page = await _cluster.ListAsync(ListQuery.OfTotals, maxWait: MaxWait);
             _totals = page.Totals;
@@ -152,16 +109,16 @@ internal sealed class ServerInfo(Backend backend, IClient client, int database, 
         {
             "Server" =>
             [
-                $"redis_version:{RedisVersion}\r\nredis_mode:{_mode}\r\nserver_name:diststore\r\narch_bits:64",
+                $"redis_version:{RedisVersion}\r\nredis_mode:{Mode}\r\nserver_name:diststore\r\narch_bits:64",
                 $"process_id:{Environment.ProcessId}",
                 $"uptime_in_seconds:{(long)Uptime.TotalSeconds}",
                 $"uptime_in_days:{Uptime.Days}",
             ],
             "Clients" =>
             [
-                $"connected_clients:{backend.Sessions.Count}",
-                $"maxclients:{backend.MaxConnections}",
-                $"blocked_clients:{backend.Waiters.Count}",
+                $"connected_clients:{session.Backend.Sessions.Count}",
+                $"maxclients:{session.Backend.MaxConnections}",
+                $"blocked_clients:{session.Backend.Waiters.Count}",
             ],
             "Memory" =>
             [
@@ -174,8 +131,8 @@ internal sealed class ServerInfo(Backend backend, IClient client, int database, 
             "Persistence" => [_cluster.Store.HasLostPrimary ? "loading:1" : "loading:0"],
             "Stats" =>
             [
-                $"total_connections_received:{backend.LastSessionId}",
-                $"total_commands_processed:{backend.CountCommands?.Invoke()}",
+                $"total_connections_received:{session.Backend.LastSessionId}",
+                $"total_commands_processed:{session.Backend.CountCommands?.Invoke()}",
                 $"evicted_keys:{_totals?.EvictedKeys}",
             ],
             "Replication" => ["role:master", "connected_slaves:0"],
@@ -189,18 +146,18 @@ internal sealed class ServerInfo(Backend backend, IClient client, int database, 
         };
 
     // The counts are those of whole databases, so the client's token must allow all keys of the database.
-    private bool MayCount(int number) => new KeyScope(number, client.AllowedKeyPrefix).HasWholeDatabase;
+    private bool MayCount(int number) => new KeyScope(number, session.User.Prefix).HasWholeDatabase;
 
     // These settings of Redis only describe how Diststore behaves.
-    private void WriteSettings(byte[][] arguments)
+    private void WriteSettings(byte[][] arguments, RespWriter reply)
     {
         (string Name, object? Value)[] settings =
         [
             ("databases", Databases.Count),
-            ("maxclients", backend.MaxConnections),
+            ("maxclients", session.Backend.MaxConnections),
             ("maxmemory", _totals?.MaxBytes),
             ("maxmemory-policy", Policy),
-            ("proto-max-bulk-len", backend.MaxValueBytes),
+            ("proto-max-bulk-len", session.Backend.MaxValueBytes),
             ("slowlog-log-slower-than", SlowLog.MinTime.TotalMicroseconds),
             ("slowlog-max-len", SlowLog.MaxEntries),
             ("timeout", 0),

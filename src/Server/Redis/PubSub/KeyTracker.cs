@@ -1,6 +1,5 @@
 using System.Text;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
@@ -79,7 +78,7 @@ internal sealed partial class KeyTracker(
         {
             if (!TryAddPrefixes(tracking, prefixes))
             {
-                return new Failure(FailureKind.NoRoom, "OOM this process tracks too many prefixes");
+                return new Failure("OOM this process tracks too many prefixes");
             }
 
             tracking.RedirectSessionId = redirect;
@@ -138,23 +137,13 @@ internal sealed partial class KeyTracker(
     /// Immediately invalidates the keys of a command that a client of this process has run as a write. Otherwise the
     /// client could use its old cached values until the next poll reports the write.
     /// </summary>
-    public void OnWritten(Command command)
+    public void OnWritten(string[] keys)
     {
         // If no loop polls, no client tracks keys or is blocked.
         if (_firstPoll is not null)
         {
-            waiters.Wake(command.AllKeys);
-            NotifyKeyTrackers(command.AllKeys);
-        }
-    }
-
-    /// <summary>Does the same for the keys that a script has changed without declaring them.</summary>
-    public void OnWritten(KeyVersion[] changes)
-    {
-        if (_firstPoll is not null)
-        {
-            waiters.Wake(changes.Select(static change => change.Key));
-            NotifyKeyTrackers(changes.Select(static change => change.Key));
+            waiters.Wake(keys);
+            NotifyKeyTrackers(keys);
         }
     }
 
@@ -331,7 +320,7 @@ internal sealed partial class KeyTracker(
                 // share one push.
                 IEnumerable<IGrouping<string, Tracking>> byTokenPrefix = _trackedPrefixes
                     .Of(prefix)
-                    .GroupBy(static client => client.Mailbox.Client.AllowedKeyPrefix);
+                    .GroupBy(static client => client.Mailbox.AllowedPrefix);
                 foreach (IGrouping<string, Tracking> clients in byTokenPrefix)
                 {
                     string[] keys = SelectKeys(changed, prefix, tokenPrefix: clients.Key);

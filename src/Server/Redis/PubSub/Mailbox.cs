@@ -1,4 +1,5 @@
 using Diststore.Redis.Resp;
+using Diststore.Server.Redis.Cluster;
 
 namespace Diststore.Server.Redis.PubSub;
 
@@ -16,8 +17,10 @@ internal sealed record Push(byte[] Head, byte[] Tail, long Position);
 
 /// <summary>The pushes that wait for one connection. Thread-safe.</summary>
 /// <param name="id">The id of the connection's session.</param>
-/// <param name="client">The connection.</param>
-internal sealed class Mailbox(int id, ISubscriber client)
+/// <param name="allowedPrefix">The prefix of the client's access token.</param>
+/// <param name="group">The client's group.</param>
+/// <param name="disconnect">Closes the connection soon.</param>
+internal sealed class Mailbox(int id, string allowedPrefix, ClientGroup group, Action disconnect)
 {
     private const int MaxIdleCapacity = 256; // an empty queue shrinks to this many slots
 
@@ -27,7 +30,9 @@ internal sealed class Mailbox(int id, ISubscriber client)
 
     public int SessionId => id;
 
-    public ISubscriber Client => client;
+    public string AllowedPrefix => allowedPrefix;
+
+    public ClientGroup Group => group;
 
     public bool IsEmpty => OldestPosition == long.MaxValue;
 
@@ -77,20 +82,21 @@ internal sealed class Mailbox(int id, ISubscriber client)
 
     /// <summary>
     /// Moves pushes to the replies until the length of the replies reaches <paramref name="maxBytes"/>. If there is no
-    /// memory for a push, closes the mailbox. Call this method only from the session's own work, because the replies
+    /// memory for a push, returns false. Call this method only from the session's own work, because the replies
     /// are not thread-safe.
     /// </summary>
-    public void MoveTo(RespWriter replies, int maxBytes)
+    public bool TryMoveTo(RespWriter replies, int maxBytes, Func<int, bool> tryHold)
     {
         bool hasMemory = true;
         lock (_pushes)
         {
-            while (hasMemory && replies.Length < maxBytes && _pushes.TryDequeue(out Push? push))
+            while (hasMemory && replies.Length < maxBytes && _pushes.TryPeek(out Push? push))
             {
-                hasMemory = client.TryHoldReplies(replies.Length + push.Head.Length + push.Tail.Length);
+                hasMemory = tryHold(push.Head.Length + push.Tail.Length);
                 if (hasMemory)
                 {
                     replies.Push(push.Head, push.Tail);
+                    _pushes.Dequeue();
                 }
             }
 
@@ -100,10 +106,7 @@ internal sealed class Mailbox(int id, ISubscriber client)
             }
         }
 
-        if (!hasMemory)
-        {
-            Close();
-        }
+        return hasMemory;
     }
 
     /// <summary>
@@ -117,6 +120,6 @@ internal sealed class Mailbox(int id, ISubscriber client)
             _pushes.Clear();
         }
 
-        client.Disconnect();
+        disconnect();
     }
 }

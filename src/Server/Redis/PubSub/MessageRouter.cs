@@ -1,4 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Commands;
@@ -7,14 +6,6 @@ using Diststore.Server.Redis.Cluster;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Redis.PubSub;
-
-/// <summary>The outcome of publishing messages.</summary>
-/// <param name="Receivers">The number of receivers of each message; null after an error.</param>
-/// <param name="Failure">The failure, or null.</param>
-internal readonly record struct PublishOutcome(int[]? Receivers, Failure? Failure)
-{
-    public static PublishOutcome Failed(Failure failure) => new(Receivers: null, failure);
-}
 
 /// <summary>The kinds of names to which a client can subscribe.</summary>
 internal enum SubscriptionKind
@@ -32,23 +23,12 @@ internal enum SubscriptionKind
 internal readonly record struct Unsubscribed(string? Name, int Remaining);
 
 /// <summary>
-/// Publishes messages through the primary, and delivers messages to the subscribers of this process. While there are
+/// Delivers messages to the subscribers of this process. While there are
 /// subscribers, the router keeps a link to the primary, and gets the messages of all channels through that link. If the
 /// link is lost, the router disconnects the subscribers. That tells them that they may have missed messages.
 /// Thread-safe.
 /// </summary>
-[SuppressMessage(
-    "Reliability",
-    "CA1001",
-    Justification = "A semaphore without a wait handle has nothing to dispose of."
-)]
-internal sealed partial class MessageRouter(
-    ClusterCalls cluster,
-    PushMessages pushes,
-    ReceiptSender receipts,
-    IMessageBus bus,
-    Guid publisherId
-)
+internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages pushes)
 {
     // With up to this many patterns in the process, no subscriber is disconnected for slow matching.
     private const int MaxHarmlessPatterns = 32;
@@ -60,9 +40,6 @@ internal sealed partial class MessageRouter(
     // cannot end while the SUBSCRIBE that has opened it still waits.
     private static readonly TimeSpan UnusedLinkLifetime = ClusterCalls.MaxWait + TimeSpan.FromSeconds(1);
 
-    private static readonly MessageReply TimedOut = new(MessageOutcome.Unknown);
-
-    private readonly SemaphoreSlim _countingLock = new(1); // admits one call of CountSubscribersAsync at a time
     private readonly Lock _lock = new(); // guards the next five fields
     private readonly Listeners<Mailbox> _channels = new(maxBytes: 64 << 20);
     private readonly Listeners<Mailbox> _shardChannels = new(maxBytes: 16 << 20);
@@ -70,76 +47,6 @@ internal sealed partial class MessageRouter(
     private Task<bool>? _link; // completes with true when the link is open; null without a link
     private long _lastSubscribeAt; // the timestamp of the last attempt to subscribe
     private long _matchingSince; // the timestamp from which MaxMatchingTime counts; used only by the link's loop
-
-    // The number of publish requests whose outcome was unknown. Each publish request carries this count as
-    // MessageRequest.Number. The primary's MessageHub refuses a lower count than it has seen, so a delayed request
-    // cannot be published after newer requests. Interlocked.
-    private long _unknownOutcomes;
-
-    // The value of _unknownOutcomes in the last empty request that a primary has accepted. If the two fields are equal,
-    // all unknown outcomes are "settled": no delayed request can still be published. Only then does PublishAsync send
-    // messages. Interlocked.
-    private long _settledOutcomes;
-
-    /// <summary>
-    /// Returns the number of subscribers of each channel, or the error. Only one call runs at a time, so that clients
-    /// without the right to write cannot overload the primary.
-    /// </summary>
-    public async Task<PublishOutcome> CountSubscribersAsync(byte[][] channels, bool isSharded)
-    {
-        long began = cluster.Time.GetTimestamp();
-        if (!await _countingLock.WaitAsync(ClusterCalls.MaxWait / 2))
-        {
-            return PublishOutcome.Failed(Failure.NothingDone("too many clients count subscribers"));
-        }
-
-        try
-        {
-            // A message without a payload is not delivered. Such a message only counts the subscribers.
-            Message[] probes = [.. channels.Select(channel => new Message(channel, Payload: null, isSharded))];
-            return await PublishAsync(probes, began);
-        }
-        finally
-        {
-            _countingLock.Release();
-        }
-    }
-
-    /// <summary>
-    /// Publishes the messages of a command. <paramref name="began"/> is the timestamp of the command's start, from
-    /// which <see cref="ClusterCalls.MaxWait"/> counts. Returns the number of receivers of each message, or the error.
-    /// </summary>
-    public async Task<PublishOutcome> PublishAsync(Message[] messages, long began)
-    {
-        // Attempts begin only in the first half of MaxWait, so that the last attempt still has time for its reply.
-        while (cluster.Time.GetElapsedTime(began) < ClusterCalls.MaxWait / 2)
-        {
-            // After an unknown outcome, empty requests are sent until a primary answers one. Otherwise every message
-            // until the failover would have an unknown outcome too.
-            long unknownCount = Interlocked.Read(ref _unknownOutcomes);
-            bool isSettled = unknownCount <= Interlocked.Read(ref _settledOutcomes);
-            Message[] toSend = isSettled ? messages : [];
-            var request = new MessageRequest(MessageRequestKind.Publish, publisherId, unknownCount, toSend);
-            MessageReply reply = await ExchangeAsync(request, began);
-            switch (reply.Outcome)
-            {
-                case MessageOutcome.Done when isSettled:
-                    return new PublishOutcome(reply.Receivers, Failure: null);
-                case MessageOutcome.Done: // the request was empty, so the next round sends the messages
-                    Interlocked.Exchange(ref _settledOutcomes, unknownCount);
-                    break;
-                case MessageOutcome.Unknown when isSettled:
-                    Interlocked.Increment(ref _unknownOutcomes);
-                    string text = $"UNKNOWN the message may have been published: {ClusterCalls.NoAnswer}";
-                    return PublishOutcome.Failed(new Failure(FailureKind.Unknown, text));
-                default:
-                    await Task.Delay(ClusterCalls.RetryPause, cluster.Time);
-                    break;
-            }
-        }
-
-        return PublishOutcome.Failed(Failure.NothingDone($"{ClusterCalls.NoAnswer}, or too many messages wait there"));
-    }
 
     /// <summary>
     /// Adds channels or patterns. Calls <paramref name="confirm"/> with each name and the client's new number of
@@ -254,9 +161,11 @@ internal sealed partial class MessageRouter(
         }
     }
 
-    /// <summary>Sends an event of Sentinel to the subscribers of this process that have asked for it by name.</summary>
-    public void SendEvent(string channel, string text) =>
-        Deliver(new Message(Encoding.Latin1.GetBytes(channel), Encoding.UTF8.GetBytes(text)), isEvent: true);
+    /// <summary>
+    /// Sends an event of Sentinel to some of the subscribers of this process that have asked for it by name.
+    /// </summary>
+    public void SendEvent(string channel, string text, Func<Mailbox, bool> isReceiver) =>
+        Deliver(new Message(Encoding.Latin1.GetBytes(channel), Encoding.UTF8.GetBytes(text)), isReceiver);
 
     private static bool NeedLink(IEnumerable<string> names) => !names.All(Channels.IsEvent);
 
@@ -279,7 +188,7 @@ internal sealed partial class MessageRouter(
         {
             if (!ListenersOf(kind).TryAdd(mailbox, name))
             {
-                return new Failure(FailureKind.NoRoom, "OOM this process has too many subscriptions");
+                return new Failure("OOM this process has too many subscriptions");
             }
 
             confirm(name, CountSubscriptions(mailbox, kind));
@@ -294,9 +203,6 @@ internal sealed partial class MessageRouter(
             ? _shardChannels.NamesOf(mailbox).Count
             : _channels.NamesOf(mailbox).Count + _patterns.NamesOf(mailbox).Count;
 
-    private ValueTask<MessageReply> ExchangeAsync(MessageRequest request, long? began = null) =>
-        cluster.WithinMaxWaitAsync(bus.ExchangeAsync(request), TimedOut, began);
-
     private Task<bool> OpenLink()
     {
         var opened = new TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -310,7 +216,7 @@ internal sealed partial class MessageRouter(
         string reason = ClusterCalls.NoAnswer;
         try
         {
-            MessageReply reply = await ExchangeAsync(new MessageRequest(MessageRequestKind.Join));
+            MessageReply reply = await cluster.ExchangeAsync(new MessageRequest(MessageRequestKind.Join));
             var poll = new MessageRequest(MessageRequestKind.Poll, reply.Link);
             while (reply.Outcome == MessageOutcome.Done)
             {
@@ -318,7 +224,7 @@ internal sealed partial class MessageRouter(
                 _matchingSince = cluster.Time.GetTimestamp();
                 if (reply.Messages is { } messages)
                 {
-                    int[] receivers = Array.ConvertAll(messages, message => Deliver(message, isEvent: false));
+                    int[] receivers = Array.ConvertAll(messages, message => Deliver(message));
                     // The higher Number confirms this reply to the primary. The next poll also reports how many
                     // receivers each message had.
                     poll = poll with { Number = poll.Number + 1, Receivers = receivers };
@@ -329,11 +235,11 @@ internal sealed partial class MessageRouter(
                 // TryEndLink logs a reason only if there are subscribers.
                 if (TryEndLink(opened.Task, onlyIfUnused: !isStopping, reason: "this process stops"))
                 {
-                    await ExchangeAsync(poll with { Kind = MessageRequestKind.Leave });
+                    await cluster.ExchangeAsync(poll with { Kind = MessageRequestKind.Leave });
                     return;
                 }
 
-                reply = await ExchangeAsync(poll);
+                reply = await cluster.ExchangeAsync(poll);
             }
 
             if (reply.Outcome == MessageOutcome.Gap)
@@ -380,7 +286,7 @@ internal sealed partial class MessageRouter(
         if (subscribers.Length > 0 && !cluster.Stopping.IsCancellationRequested)
         {
             // If Celery loses its subscriber, it closes all connections, and never reads the reply of its blocking pop.
-            receipts.OnFailure();
+            cluster.LastFailure.Record(cluster.Time);
             LogDisconnected(cluster.Logger, subscribers.Length, reason);
         }
 
@@ -422,7 +328,7 @@ internal sealed partial class MessageRouter(
 
     // Adds a message to the mailboxes of its subscribers, and returns the number of receivers. A message without a
     // payload comes from CountSubscribersAsync in any process, and only counts the subscribers of the channel.
-    private int Deliver(Message message, bool isEvent)
+    private int Deliver(Message message, Func<Mailbox, bool>? getsEvent = null)
     {
         string channel = Encoding.Latin1.GetString(message.Channel);
         int receivers = 0;
@@ -448,7 +354,7 @@ internal sealed partial class MessageRouter(
 
             foreach (string pattern in _patterns.Names.ToArray())
             {
-                if (!isEvent)
+                if (getsEvent is null)
                 {
                     LimitMatchingTime();
                 }
@@ -474,7 +380,7 @@ internal sealed partial class MessageRouter(
             Push push = pushes.Create(encodedPayload, isTailCounted: isPayloadCounted, words);
             foreach (Mailbox mailbox in mailboxes)
             {
-                if (mailbox.TryAdd(push))
+                if (getsEvent?.Invoke(mailbox) != false && mailbox.TryAdd(push))
                 {
                     receivers++;
                 }

@@ -8,16 +8,18 @@ namespace Diststore.Server.Redis.PubSub;
 /// Chooses the address that clients of Redis Sentinel get as their master, and tells them when it changes. Every
 /// process accepts writes, so a null address stands for the one to which the client has connected. Thread-safe.
 /// </summary>
-internal sealed partial class PrimaryAnnouncer(ClusterCalls cluster, MessageRouter messages, Action onPrimaryLost)
+internal sealed partial class PrimaryAnnouncer(
+    ClusterCalls cluster,
+    MessageRouter messages,
+    Func<IEnumerable<ClientGroup>> groups,
+    Action onPrimaryLost
+)
 {
     /// <summary>The name of the master for clients that ask without a name.</summary>
     public const string DefaultName = "mymaster";
 
-    private const int MaxNames = 16;
-
     private static readonly TimeSpan Period = TimeSpan.FromMilliseconds(100);
 
-    private readonly HashSet<string> _names = [DefaultName]; // guarded by a lock on itself
     private bool _isWatching; // interlocked
 
     /// <summary>The address of this process; null if only its clients know it.</summary>
@@ -50,19 +52,6 @@ internal sealed partial class PrimaryAnnouncer(ClusterCalls cluster, MessageRout
 
     public Uri? MasterOf(RedisLocations locations) => AddressOf(locations.Primary) ?? Own;
 
-    /// <summary>Records a name of the master. Most clients ignore the events for other names than theirs.</summary>
-    public void AddName(string name)
-    {
-        lock (_names)
-        {
-            // Clients split an event at its spaces. A name with spaces could send them, with their tokens, anywhere.
-            if (_names.Count < MaxNames && !name.ContainsAnyExceptInRange('!', '~'))
-            {
-                _names.Add(name);
-            }
-        }
-    }
-
     private async Task WatchAsync(RedisLocations before)
     {
         using var timer = new PeriodicTimer(Period, cluster.Time);
@@ -72,6 +61,7 @@ internal sealed partial class PrimaryAnnouncer(ClusterCalls cluster, MessageRout
             if (now.IsPrimaryLost && !before.IsPrimaryLost)
             {
                 LogPrimaryLost(cluster.Logger);
+                cluster.LastFailure.Record(cluster.Time);
                 onPrimaryLost();
             }
 
@@ -97,12 +87,11 @@ internal sealed partial class PrimaryAnnouncer(ClusterCalls cluster, MessageRout
 
     private void Send(string channel, Func<string, string> textFor)
     {
-        lock (_names)
+        foreach (string name in groups().SelectMany(static group => group.MasterNames).Prepend(DefaultName).Distinct())
         {
-            foreach (string name in _names)
-            {
-                messages.SendEvent(channel, textFor(name));
-            }
+            messages.SendEvent(channel, textFor(name), mailbox =>
+                name == DefaultName || mailbox.Group.MasterNames.Contains(name)
+            );
         }
     }
 

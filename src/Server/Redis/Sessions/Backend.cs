@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Net;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Redis;
@@ -12,6 +13,10 @@ namespace Diststore.Server.Redis.Sessions;
 /// <summary>The services that all sessions of a process share. Thread-safe.</summary>
 internal sealed class Backend
 {
+    // With this many further groups, those without a connection are forgotten.
+    private const int MaxUnusedGroups = 4096;
+
+    private readonly Dictionary<(string User, IPAddress Address), ClientGroup> _groups = []; // guarded by itself
     private int _lastSessionId; // interlocked
 
     /// <param name="store">The node or the gateway. It must also be an <see cref="IMessageBus"/>.</param>
@@ -32,11 +37,12 @@ internal sealed class Backend
         Cluster = new ClusterCalls(store, time, logger, stopping);
         Sender = new PipelineSender(Cluster, random, maxValueBytes);
         Guid processId = RandomIds.Create(random);
-        Receipts = new ReceiptSender(Cluster, Sender, processId);
+        Pops = new PopAcknowledger(Cluster, Sender, processId);
         Waiters = new Waiters(time);
-        Messages = new MessageRouter(Cluster, Pushes, Receipts, (IMessageBus)store, processId);
+        Messages = new MessageRouter(Cluster, Pushes);
+        Publisher = new Publisher(Cluster, processId);
         Tracker = new KeyTracker(Cluster, Pushes, Messages, Waiters);
-        Announcer = new PrimaryAnnouncer(Cluster, Messages, OnPrimaryLost);
+        Announcer = new PrimaryAnnouncer(Cluster, Messages, ConnectedGroups, OnPrimaryLost);
         Random = random;
         MaxValueBytes = maxValueBytes;
     }
@@ -49,11 +55,13 @@ internal sealed class Backend
 
     public MessageRouter Messages { get; }
 
+    public Publisher Publisher { get; }
+
     public KeyTracker Tracker { get; }
 
     public Waiters Waiters { get; }
 
-    public ReceiptSender Receipts { get; }
+    public PopAcknowledger Pops { get; }
 
     public PrimaryAnnouncer Announcer { get; }
 
@@ -81,17 +89,43 @@ internal sealed class Backend
     /// <summary>Returns the number of commands that the sessions have finished.</summary>
     public Func<long>? CountCommands { get; init; }
 
+    /// <summary>Lets other connections run.</summary>
+    public Func<ValueTask> YieldAsync { get; init; } = static () => default;
+
     /// <summary>The id of the latest session, and so the number of sessions so far.</summary>
     public int LastSessionId => _lastSessionId;
 
     /// <summary>Returns the id of a new session.</summary>
     public int NextSessionId() => Interlocked.Increment(ref _lastSessionId);
 
+    /// <summary>Returns the group of a user's connections from an address.</summary>
+    public ClientGroup GroupOf(User user, IPAddress address)
+    {
+        lock (_groups)
+        {
+            if (_groups.Count > MaxUnusedGroups && _groups.Count > MaxUnusedGroups + Sessions.Count)
+            {
+                foreach (var unused in _groups.ExceptBy(ConnectedGroups(), static pair => pair.Value))
+                {
+                    _groups.Remove(unused.Key);
+                }
+            }
+
+            _groups.TryAdd((user.Name, address), new ClientGroup());
+            return _groups[(user.Name, address)];
+        }
+    }
+
+    private IEnumerable<ClientGroup> ConnectedGroups() => Sessions.Values.Select(static session => session.Group);
+
+    // The clients then look for another node. A subscriber stays for the events of Sentinel, unless its link ends.
     private void OnPrimaryLost()
     {
-        foreach (Session session in Sessions.Values)
+        foreach (
+            Session session in Sessions.Values.Where(static session => !session.ReadsCopies && !session.IsSubscribed)
+        )
         {
-            session.OnPrimaryLost();
+            session.Peer.Disconnect();
         }
     }
 }

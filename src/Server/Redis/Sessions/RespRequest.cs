@@ -1,3 +1,5 @@
+using Diststore.Redis.Commands;
+
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>A command as a client sent it.</summary>
@@ -8,11 +10,18 @@ namespace Diststore.Server.Redis.Sessions;
 /// True if the connection closes in case this request is refused. The flag is set for protocol errors, for a lack of
 /// memory, and for every inline command.
 /// </param>
-/// <param name="IsSkippedSetup">True if a setup command was skipped at the memory limit.</param>
+/// <param name="Skipped">The row of a command that was skipped at the memory limit, if its name was complete.</param>
 internal readonly record struct RespRequest(
     byte[][] Arguments,
     int SizeBytes,
     string? Error = null,
     bool ClosesIfRefused = false,
-    bool IsSkippedSetup = false
-);
+    CommandRow? Skipped = null
+)
+{
+    // For the array of the arguments, and for a slot in a queue that grows by doubling.
+    private const int OverheadBytes = 96;
+
+    /// <summary>The approximate memory of the whole request, in bytes.</summary>
+    public int HeldBytes => SizeBytes + OverheadBytes;
+}

@@ -1,6 +1,5 @@
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
-using Diststore.Server.Redis.Cluster;
 
 namespace Diststore.Server.Redis.Sessions;
 
@@ -14,12 +13,11 @@ internal sealed class SlowLog
 
     private const int MaxArguments = 32;
     private const int MaxArgumentBytes = 128;
-    private const int DefaultCount = 10;
 
     public static readonly TimeSpan MinTime = TimeSpan.FromMilliseconds(10);
 
     // The newest first. The lock of this list also guards _nextId.
-    private readonly List<(Owner Owner, byte[] Reply)> _entries = [];
+    private readonly List<(User User, byte[] Reply)> _entries = [];
     private long _nextId;
 
     /// <summary>Adds a command if it was slow.</summary>
@@ -43,10 +41,10 @@ internal sealed class SlowLog
                 entry.Bulk(argument.AsSpan(0, Math.Min(argument.Length, MaxArgumentBytes)));
             }
 
-            entry.Bulk(session.Connection.Address);
-            entry.Bulk(session.Server.ClientName);
+            entry.Bulk($"{session.Peer.Address}");
+            entry.Bulk(session.Settings.Name);
             _nextId++;
-            _entries.Insert(0, (Owner.Of(session.Connection), entry.Take()));
+            _entries.Insert(0, (session.User, entry.Take()));
             if (_entries.Count > MaxEntries)
             {
                 _entries.RemoveAt(MaxEntries);
@@ -54,32 +52,20 @@ internal sealed class SlowLog
         }
     }
 
-    /// <summary>Executes SLOWLOG on the entries that the client may see.</summary>
-    public Failure? Execute(IClient client, byte[][] arguments, RespWriter reply)
+    /// <summary>Returns the encoded entries that a user may see, the newest first.</summary>
+    public byte[][] EntriesFor(User user)
     {
-        long count = DefaultCount;
         lock (_entries)
         {
-            List<(Owner Owner, byte[] Reply)> visible = _entries.FindAll(entry => entry.Owner.IsVisibleTo(client));
-            switch (Call.Option(arguments[1]))
-            {
-                case "GET" when arguments.Length == 2 || Numbers.TryParse(arguments[2], out count):
-                    int length = count < 0 ? visible.Count : (int)Math.Min(count, visible.Count);
-                    reply.Array(length);
-                    visible[..length].ForEach(entry => reply.Raw(entry.Reply));
-                    return null;
-                case "LEN":
-                    reply.Integer(visible.Count);
-                    return null;
-                case "RESET" when client.Rights != Rights.Admin:
-                    return Failure.NoAdmin;
-                case "RESET":
-                    _entries.Clear();
-                    reply.Ok();
-                    return null;
-                default:
-                    return Errors.UnknownSubcommand(arguments);
-            }
+            return [.. _entries.Where(entry => user.MaySee(entry.User)).Select(static entry => entry.Reply)];
+        }
+    }
+
+    public void Clear()
+    {
+        lock (_entries)
+        {
+            _entries.Clear();
         }
     }
 }

@@ -18,8 +18,8 @@ public sealed record LimitsOptions
     public int MaxConnections { get; set; } = 10_000;
 
     /// <summary>
-    /// Memory for request bodies and for responses to slow clients, at least 4 times Limits:MaxValueBytes. Above it,
-    /// requests get 503.
+    /// Memory for the requests and replies of all clients, at least 4 times Limits:MaxValueBytes. At the limit, slow
+    /// clients are disconnected, or long requests and replies are refused.
     /// </summary>
     [Range(typeof(ByteSize), "1 MiB", "1024 GiB")]
     public ByteSize MaxBytesInFlight { get; set; } = ByteSize.FromMiB(256);

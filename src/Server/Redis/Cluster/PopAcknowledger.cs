@@ -6,13 +6,14 @@ using Diststore.Redis.Commands;
 namespace Diststore.Server.Redis.Cluster;
 
 /// <summary>
-/// Settles the <see cref="UnackedPops"/> of all clients of a process, many in one pipeline. Thread-safe.
+/// Acknowledges or requeues the <see cref="UnackedPops"/> of all clients of a process, many in one pipeline.
+/// Thread-safe.
 /// </summary>
-internal sealed class ReceiptSender
+internal sealed class PopAcknowledger
 {
     private const int MaxPerPipeline = 400; // so that the pipeline fits into a coalesced request
-    private const long NoFailure = long.MinValue;
 
+    private static readonly TimeSpan ExtensionCost = TimeSpan.FromMilliseconds(1);
     private static readonly TimeSpan CollectTime = TimeSpan.FromMilliseconds(25);
 
     private readonly ClusterCalls _cluster;
@@ -23,9 +24,8 @@ internal sealed class ReceiptSender
     // The queue needs no limit, because each of these commands follows a pop, which takes longer.
     private readonly ConcurrentQueue<Command> _waiting = new();
     private long _lastAttempt; // interlocked
-    private long _lastFailureAt = NoFailure; // a timestamp; volatile
 
-    public ReceiptSender(ClusterCalls cluster, PipelineSender sender, Guid processId)
+    public PopAcknowledger(ClusterCalls cluster, PipelineSender sender, Guid processId)
     {
         _cluster = cluster;
         _sender = sender;
@@ -37,20 +37,22 @@ internal sealed class ReceiptSender
     public string NewId(int database) =>
         $"{UnackedPops.IdPrefixOf(database)}{_processId:N}.{Interlocked.Increment(ref _lastAttempt):x}";
 
-    /// <summary>Called when the cluster has failed a command of any client, or the link of subscribers.</summary>
-    public void OnFailure() => Volatile.Write(ref _lastFailureAt, _cluster.Time.GetTimestamp());
-
-    /// <summary>Returns true if the last such failure is more recent than a time.</summary>
-    public bool HasFailureWithin(TimeSpan time)
+    /// <summary>
+    /// Acknowledges a pop if its client takes over the elements, and otherwise requeues it. Until that is known, keeps
+    /// the primary from requeueing it.
+    /// </summary>
+    public async Task AckOrRequeueAsync(string id, Task<bool> isTakenOver)
     {
-        long failedAt = Volatile.Read(ref _lastFailureAt);
-        return failedAt != NoFailure && _cluster.Time.GetElapsedTime(failedAt) < time;
-    }
+        await isTakenOver.WaitAsync(UnackedPops.Lifetime / 2, _cluster.Time).IgnoreFailure();
+        while (!isTakenOver.IsCompleted)
+        {
+            // An extension rewrites the elements, so it must not delay the acks of other clients.
+            Task extending = _sender.WriteAsync([new ExtendPop(id)], expectedCost: ExtensionCost);
+            await isTakenOver.WaitAsync(UnackedPops.Lifetime / 2, _cluster.Time).IgnoreFailure();
+            await extending;
+        }
 
-    /// <summary>Deletes a receipt if the client has taken over its elements. Otherwise puts them back.</summary>
-    public async Task SettleAsync(string id, Task<bool> hasArrived)
-    {
-        _waiting.Enqueue(await hasArrived ? new AckPop(id) : UnackedPops.RequeueNow(id));
+        _waiting.Enqueue(await isTakenOver ? new AckPop(id) : UnackedPops.RequeueNow(id));
         await _sending.NextAsync();
     }
 

@@ -14,123 +14,99 @@ namespace Diststore.Server.Redis.Handlers;
 /// whatever their versions are. The flush is complete when the client gets the reply: nothing goes on in the
 /// background. Not thread-safe.
 /// </summary>
-/// <param name="backend">The cluster.</param>
-/// <param name="client">The connection.</param>
+/// <param name="session">The client.</param>
 /// <param name="database">The database; null for all.</param>
-/// <param name="pipelines">Sends the client's pipelines.</param>
-/// <param name="reply">Receives the reply.</param>
-internal sealed partial class Flush(
-    Backend backend,
-    IClient client,
-    int? database,
-    ClientPipelines pipelines,
-    RespWriter reply
-)
+internal sealed partial class FlushCommand(Session session, int? database)
 {
     // Once a flush may have deleted keys, it retries after an error, so that it survives a failover. The flush gives up
     // after this time without progress.
     private static readonly TimeSpan MaxStall = TimeSpan.FromMinutes(1);
 
-    private readonly long _began = backend.Cluster.Time.GetTimestamp();
+    private readonly long _began = session.Backend.Cluster.Time.GetTimestamp();
     private bool _mayHaveDeleted;
 
-    private ClusterCalls Cluster => backend.Cluster;
+    private ClusterCalls Cluster => session.Backend.Cluster;
 
     private bool IsAbandoned =>
-        client.Disconnected.IsCancellationRequested
+        session.Peer.Gone.IsCancellationRequested
         && Cluster.Time.GetElapsedTime(_began) >= ClusterCalls.MaxWaitWithoutClient;
 
-    /// <summary>Writes the reply, or returns the failure.</summary>
-    public async Task<Failure?> ExecuteAsync(byte[][] arguments)
+    /// <summary>Writes the reply, or throws <see cref="CommandException"/>.</summary>
+    public async ValueTask ExecuteAsync(byte[][] arguments, RespWriter reply)
     {
-        if (FindRefusal(arguments) is { } refusal)
-        {
-            return refusal;
-        }
-
-        if (!backend.FlushSlots.Wait(TimeSpan.Zero))
-        {
-            return Failure.NothingDone("too many flushes are in progress");
-        }
-
+        Check(arguments);
+        Call.Require(
+            session.Backend.FlushSlots.Wait(TimeSpan.Zero),
+            Failure.NothingDone("too many flushes are in progress").Text
+        );
         try
         {
-            Failure? error = await DeleteReceiptsAsync();
-            error ??= await DeleteKeysAsync();
-            if (error is null)
-            {
-                reply.Ok();
-                return null;
-            }
-
-            if (!_mayHaveDeleted)
-            {
-                return error;
-            }
-
-            LogEndedEarly(Cluster.Logger, error.Reason);
-            return Failure.Unknown("the flush has ended early, so some keys may be left; repeat it");
+            await DeletePopsAsync();
+            await DeleteKeysAsync();
+            reply.Ok();
+        }
+        catch (CommandException error) when (_mayHaveDeleted)
+        {
+            LogEndedEarly(Cluster.Logger, error.Message);
+            throw Failure.Unknown("the flush has ended early, so some keys may be left; repeat it").ToException();
         }
         finally
         {
-            backend.FlushSlots.Release();
+            session.Backend.FlushSlots.Release();
         }
     }
 
-    private Failure? FindRefusal(byte[][] arguments)
+    private void Check(byte[][] arguments)
     {
         // Database 0 also holds the keys of HTTP clients, such as configuration and leases. Some caching libraries send
         // FLUSHDB to clear their cache, and would delete the keys of HTTP clients too. So a flush of database 0 needs
         // an admin's access token and Redis:AllowFlush.
         bool deletesDatabase0 = database is null or 0;
-        if (deletesDatabase0 && client.Rights < Rights.Admin)
-        {
-            return Failure.Denied("NOPERM FLUSHALL, and FLUSHDB in database 0, need the token of an admin");
-        }
-
-        if (deletesDatabase0 && !backend.AllowsFlush)
-        {
-            return "ERR FLUSHALL, and FLUSHDB in database 0, also delete the keys of HTTP clients, "
-                + "so they need Redis:AllowFlush=true; or use another database";
-        }
+        Call.Require(
+            !deletesDatabase0 || session.User.Rights == Rights.Admin,
+            "NOPERM FLUSHALL, and FLUSHDB in database 0, need the token of an admin"
+        );
+        Call.Require(
+            !deletesDatabase0 || session.Backend.AllowsFlush,
+            "ERR FLUSHALL, and FLUSHDB in database 0, also delete the keys of HTTP clients, "
+                + "so they need Redis:AllowFlush=true; or use another database"
+        );
 
         // ASYNC is accepted and ignored. In Redis, ASYNC only delays the release of the memory.
         bool isValid =
             arguments.Length == 1 || (arguments.Length == 2 && Call.Option(arguments[1]) is "SYNC" or "ASYNC");
-        return isValid ? null : Errors.Syntax;
+        Call.RequireSyntax(isValid);
     }
 
     // Database 0 has no prefix, so its listing can have keys of other databases.
     private bool Includes(string storedKey) =>
         database != 0 || Databases.FromStored(database: 0, storedKey) is not null;
 
-    // The receipts go first. Otherwise one could bring a key back behind the listing. An earlier write with an unknown
-    // outcome could do that too, but PipelineSender fences it before these pipelines.
-    private async Task<Failure?> DeleteReceiptsAsync()
+    // The unacked pops go first. Otherwise one could bring a key back behind the listing. An earlier write with an
+    // unknown outcome could do that too, but PipelineSender fences it before these pipelines.
+    private async Task DeletePopsAsync()
     {
         string idPrefix = database is { } number ? UnackedPops.IdPrefixOf(number) : "";
         string after = "";
-        Failure? error;
         do
         {
-            Command step = new FlushPops(idPrefix, client.AllowedKeyPrefix, after);
-            error = await pipelines.SendAloneAsync(step, OnReply);
-        } while (error is null && after.Length > 0 && !IsAbandoned);
-        return error;
-
-        void OnReply(byte[] next) => after = Encoding.UTF8.GetString(next);
+            PipelineResult step = await session.Pipelines.SendAloneAsync(
+                new FlushPops(idPrefix, session.User.Prefix, after)
+            );
+            after = Encoding.UTF8.GetString(step.Results[0].Reply!);
+        } while (after.Length > 0 && !IsAbandoned);
     }
 
-    // Deletes each key that the client's access token allows. Returns the error, or null. The keys come from a
+    // Deletes each key that the client's access token allows.  The keys come from a
     // snapshot. Otherwise the flush would never end if clients add keys faster than the flush deletes them.
-    private async Task<Failure?> DeleteKeysAsync()
+    private async Task DeleteKeysAsync()
     {
         if (
-            new KeyScope(database ?? 0, client.AllowedKeyPrefix).PrefixesOf("*"u8).SingleOrDefault()
+            new KeyScope(database ?? 0, session.User.Prefix).PrefixesOf("*"u8).SingleOrDefault()
             is not { } allowedPrefix
         )
         {
-            return null; // the client may use no key with this prefix, so there is nothing to delete
+            return; // the client may use no key with this prefix, so there is nothing to delete
         }
 
         var query = new ListQuery(
@@ -138,7 +114,7 @@ internal sealed partial class Flush(
             After: null,
             ListQuery.MaxLimit,
             IsStrong: true,
-            Snapshot: RandomIds.Create(backend.Random)
+            Snapshot: RandomIds.Create(session.Backend.Random)
         );
         long lastProgressAt = Cluster.Time.GetTimestamp();
         while (!IsAbandoned && !Cluster.Stopping.IsCancellationRequested)
@@ -147,14 +123,14 @@ internal sealed partial class Flush(
             Failure? error = page.IsAvailable ? await DeletePageAsync(page) : Failure.NothingDone(page.Detail);
             if (error is null && page.Next is null)
             {
-                return null;
+                return;
             }
 
             if (error is null)
             {
                 query = query with { After = Databases.SkipOthers(database, page.Next) };
                 lastProgressAt = Cluster.Time.GetTimestamp();
-                await client.YieldAsync();
+                await session.Backend.YieldAsync();
             }
             else if (_mayHaveDeleted && Cluster.Time.GetElapsedTime(lastProgressAt) < MaxStall)
             {
@@ -162,11 +138,11 @@ internal sealed partial class Flush(
             }
             else
             {
-                return error;
+                throw error.ToException();
             }
         }
 
-        return Failure.NothingDone(IsAbandoned ? "the client has gone" : "this process stops");
+        throw Failure.NothingDone(IsAbandoned ? "the client has gone" : "this process stops").ToException();
     }
 
     private async Task<Failure?> DeletePageAsync(ListResult page)
@@ -175,14 +151,16 @@ internal sealed partial class Flush(
 
         // After an unknown outcome, even an empty page needs a write. Otherwise the earlier delete could still be on
         // its way, and take effect after the flush has replied.
-        if (keys.Length == 0 && !pipelines.IsInDoubt)
+        if (keys.Length == 0 && !session.Pipelines.IsInDoubt)
         {
             return null;
         }
 
-        PipelineOutcome outcome = await pipelines.SendAsync([new DeleteKeys(keys)]);
-        Failure? error = outcome.Result is { } result ? Errors.TextOf(result.Results[0].Reply) : outcome.Failure;
-        if (error is null or { Kind: FailureKind.Unknown })
+        PipelineOutcome outcome = await session.Pipelines.SendAsync([new DeleteKeys(keys)]);
+        Failure? error = Errors.TextOf(outcome.Result?.Results[0] ?? default) is { } text
+            ? new Failure(text)
+            : outcome.Failure;
+        if (error is null or { IsUnknown: true })
         {
             _mayHaveDeleted = true;
         }

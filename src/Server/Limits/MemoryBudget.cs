@@ -1,0 +1,126 @@
+namespace Diststore.Server.Limits;
+
+/// <summary>The behaviour of a reservation at the limit.</summary>
+internal enum Urgency
+{
+    /// <summary>
+    /// The limit is three quarters of the budget. Otherwise watchers, subscribers or long pipelines would get the
+    /// requests of other clients refused.
+    /// </summary>
+    CanPause = 0,
+
+    /// <summary>Stalled clients are disconnected. If that is not enough, the reservation is refused.</summary>
+    CanBeRefused = 1,
+
+    /// <summary>The reservation is always counted, and any other client can be disconnected for it.</summary>
+    Forced = 2,
+}
+
+/// <summary>
+/// Limits the memory that all <see cref="ClientAccount"/>s hold together (<c>Limits:MaxBytesInFlight</c>), like
+/// <c>maxmemory-clients</c> of Redis. No caller waits for memory, so there is no deadlock. Thread-safe.
+/// </summary>
+internal sealed class MemoryBudget(long maxBytes, TimeProvider time)
+{
+    private readonly Lock _lock = new();
+    private readonly Dictionary<ClientAccount, long> _reservations = []; // bytes, above zero; guarded by _lock
+    private long _reservedBytes; // their sum; written under _lock
+
+    /// <summary>The limit in bytes.</summary>
+    public long MaxBytes => maxBytes;
+
+    /// <summary>The clock.</summary>
+    public TimeProvider Time => time;
+
+    /// <summary>The bytes of all accounts, without their free ones.</summary>
+    public long ReservedBytes => Volatile.Read(ref _reservedBytes);
+
+    /// <summary>Sets the reservation of an account. Returns false if it is refused, or the account has ended.</summary>
+    public bool TryResize(ClientAccount account, long bytes, Urgency urgency)
+    {
+        lock (_lock)
+        {
+            if (account.HasEnded)
+            {
+                return false;
+            }
+
+            // An unused budget grants any size. Otherwise a small budget could refuse a long reply forever.
+            long added = bytes - _reservations.GetValueOrDefault(account);
+            if (added > 0 && _reservedBytes > 0)
+            {
+                bool isForced = urgency == Urgency.Forced;
+                if (!isForced && bytes > maxBytes / 2)
+                {
+                    return false;
+                }
+
+                long limit = urgency == Urgency.CanPause ? maxBytes / 4 * 3 : maxBytes;
+                bool fits = TryShrinkTo(limit - added, account, isForced);
+                if (!fits && !isForced)
+                {
+                    return false;
+                }
+            }
+
+            _reservedBytes += added;
+            _reservations[account] = bytes;
+            if (bytes == 0)
+            {
+                _reservations.Remove(account);
+            }
+
+            return true;
+        }
+    }
+
+    /// <summary>Ends an account and releases its reservation. Returns false if it has ended before.</summary>
+    public bool Remove(ClientAccount account)
+    {
+        lock (_lock)
+        {
+            bool wasOpen = TryResize(account, bytes: 0, Urgency.Forced);
+            account.HasEnded = true;
+            return wasOpen;
+        }
+    }
+
+    // Closes other connections until at most the given bytes are reserved. Returns false if more remain.
+    private bool TryShrinkTo(long bytes, ClientAccount account, bool isForced)
+    {
+        if (_reservedBytes > bytes)
+        {
+            foreach (ClientAccount other in ListClosable(account, isForced))
+            {
+                other.Close("other clients need its memory, see Limits:MaxBytesInFlight");
+                if (_reservedBytes <= bytes)
+                {
+                    break;
+                }
+            }
+        }
+
+        return _reservedBytes <= bytes;
+    }
+
+    // Returns the accounts that may be closed in favour of the given one, in the order of closing.
+    private ClientAccount[] ListClosable(ClientAccount account, bool isForced)
+    {
+        if (isForced)
+        {
+            return
+            [
+                .. _reservations.Keys.Where(other => other != account).OrderBy(static other => other.TransferBeganAt),
+            ];
+        }
+
+        // A stalled client displaces only those that have stalled for longer.
+        return
+        [
+            .. _reservations
+                .Keys.Where(static other => other.StalledSince is not null)
+                .OrderBy(static other => other.StalledSince)
+                .TakeWhile(other => other != account),
+        ];
+    }
+}

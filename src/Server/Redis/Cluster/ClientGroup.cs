@@ -1,0 +1,50 @@
+namespace Diststore.Server.Redis.Cluster;
+
+/// <summary>
+/// The connections of one access token from one IP address. They probably belong to one program, which can act on one
+/// connection after what it has learned on another. Thread-safe.
+/// </summary>
+internal sealed class ClientGroup
+{
+    private const int MaxMasterNames = 16;
+
+    private readonly Lock _lock = new();
+    private volatile string[] _masterNames = []; // written under _lock
+
+    /// <summary>The last time at which a connection got LOADING or UNKNOWN.</summary>
+    public LastFailure LastFailure { get; } = new();
+
+    /// <summary>
+    /// The latest names for which the connections have asked Sentinel. Most clients ignore the events for other names.
+    /// </summary>
+    public string[] MasterNames => _masterNames;
+
+    public void AddMasterName(string name)
+    {
+        // Clients split an event at its spaces. A name with spaces could send them, with their tokens, anywhere.
+        if (!name.ContainsAnyExceptInRange('!', '~'))
+        {
+            lock (_lock)
+            {
+                _masterNames = [.. _masterNames.Prepend(name).Distinct().Take(MaxMasterNames)];
+            }
+        }
+    }
+}
+
+/// <summary>The time of the latest of some failures. Thread-safe.</summary>
+internal sealed class LastFailure
+{
+    private const long Never = long.MinValue;
+
+    private long _timestamp = Never;
+
+    public void Record(TimeProvider time) => Volatile.Write(ref _timestamp, time.GetTimestamp());
+
+    /// <summary>Returns the time since then; <see cref="TimeSpan.MaxValue"/> if there was no failure.</summary>
+    public TimeSpan Age(TimeProvider time)
+    {
+        long timestamp = Volatile.Read(ref _timestamp);
+        return timestamp == Never ? TimeSpan.MaxValue : time.GetElapsedTime(timestamp);
+    }
+}

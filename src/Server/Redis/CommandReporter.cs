@@ -1,0 +1,71 @@
+using System.Net;
+using Diststore.Redis.Commands;
+using Diststore.Server.Access;
+using Diststore.Server.Connections;
+using Diststore.Server.Limits;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.Handlers;
+using Diststore.Server.Redis.Sessions;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Server.Redis;
+
+/// <summary>Reports finished commands to the metrics, the stats, the audit log and the log. Thread-safe.</summary>
+internal sealed partial class CommandReporter(
+    Backend backend,
+    RedisInstruments instruments,
+    AuditLog audit,
+    RequestStats stats,
+    ILogger<CommandReporter> logger
+)
+{
+    // All clients are passed as IPAddress.None, so they share one line a minute.
+    private readonly RefusalLimit _setupLines = new(backend.Cluster.Time, TimeSpan.FromMinutes(1));
+
+    public void Report(Session session, TokenPrincipal? principal, ConnectionStats connection, QueuedCommand command)
+    {
+        CommandRow row = command.Row!;
+        Failure? failure = command.Failure;
+        instruments.OnCommand(row, isError: failure is not null);
+
+        bool isDenied = failure is { IsDenied: true };
+        bool isFlush = row.Has(SessionFlags.Flush);
+        if (isDenied || isFlush || (command.MayWrite && audit.IncludesWrites))
+        {
+            audit.Record(
+                session.Peer.Address.Address,
+                principal,
+                "REDIS",
+                row.Name.ToUpperInvariant(),
+                [.. command.Keys.Select(AuditLog.Encode)],
+                failure?.Code ?? "OK",
+                isDenied
+            );
+        }
+
+        if (!isDenied && (isFlush || command.Data is not null))
+        {
+            stats.OnCommand(
+                connection,
+                command.MayWrite,
+                command.Keys,
+                session.ReceivedAt,
+                command.IsForwarded,
+                hasFailed: failure is { IsOfCluster: true }
+            );
+        }
+
+        if (command.ClosesConnection && _setupLines.ShouldLog(IPAddress.None, out _))
+        {
+            LogSetupFailed(session.Peer.Address, failure!.Text);
+        }
+    }
+
+    [LoggerMessage(
+        1210,
+        LogLevel.Warning,
+        "Disconnected the Redis client {Client}, so that it subscribes, tracks or loads its script again: {Error}. "
+            + "Others are not logged for a minute."
+    )]
+    private partial void LogSetupFailed(EndPoint client, string error);
+}

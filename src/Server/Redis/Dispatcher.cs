@@ -1,0 +1,461 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.Handlers;
+using Diststore.Server.Redis.PubSub;
+using Diststore.Server.Redis.Sessions;
+
+namespace Diststore.Server.Redis;
+
+/// <summary>
+/// Finds, checks and reports each command of a session. A data command joins the <see cref="CommandQueue"/>. A handler
+/// runs at once, and its reply waits in that queue. All checks and handlers fail by a <see cref="CommandException"/>,
+/// and only this class writes their errors. It knows no sockets. Not thread-safe.
+/// </summary>
+internal sealed class Dispatcher(Session session)
+{
+    // A reply up to this size takes over the memory of its command. An error would be about as long.
+    private const int ShortReplyBytes = 128;
+
+    // The memory that must be free before a further command begins.
+    private const int NextReplyBytes = 1024;
+
+    // A script can return any text. It must not make its writes look refused, or put a value into the audit log.
+    private static readonly Failure ScriptFailure = new("ERR");
+    private static readonly CommandResult Queued = new(CommandStatus.Ok, "+QUEUED\r\n"u8.ToArray());
+
+    private readonly Queue<RespRequest> _requests = new(); // received, but not yet checked
+    private readonly CommandQueue _queue = new(session);
+    private readonly RespWriter _reply = new(); // of the running handler
+
+    // The settings that the last command of the queue, an EXEC, gives the session if it runs.
+    private SessionSettings? _settingsAfterExec;
+
+    /// <summary>True if a command waits for <see cref="ExecuteAsync"/>.</summary>
+    public bool HasCommands => !_queue.IsEmpty || HasRequests;
+
+    /// <summary>
+    /// The mailbox, unless commands are under way. Otherwise the invalidation of a key could overtake a reply that has
+    /// the key's former value.
+    /// </summary>
+    public Mailbox? ReadyMailbox => _queue.IsEmpty ? session.Mailbox : null;
+
+    private bool HasRequests => _requests.Count > 0 && !session.IsClosing;
+
+    public void Add(in RespRequest request)
+    {
+        _requests.Enqueue(request);
+        session.WaitingBytes += request.HeldBytes;
+    }
+
+    /// <summary>Returns whether a further command may begin while so many bytes are being sent.</summary>
+    public bool HasRoomForReplies(int sendingBytes = 0) =>
+        session.Replies.Length + sendingBytes < CommandQueue.MaxBytes
+        && session.Client.TryHold(session.Replies.Length + NextReplyBytes); // the buffer can double
+
+    /// <summary>Moves pushes of about <paramref name="maxBytes"/> to the replies.</summary>
+    public void TakePushes(int maxBytes) =>
+        ReadyMailbox?.TryMoveTo(session.Replies, session.Replies.Length + maxBytes, bytes =>
+            session.Client.TryHold(bytes)
+        );
+
+    /// <summary>
+    /// Executes at least one command. Returns when other connections must get their turn, when the replies must be
+    /// sent, or when the cluster has failed.
+    /// </summary>
+    public async ValueTask ExecuteAsync()
+    {
+        bool hadFailed = session.HasFailed;
+        for (int i = 0; i < CommandQueue.MaxCommandsAtOnce && HasCommands; i++)
+        {
+            // While pushes wait, the queue must run empty.
+            bool mayAdd = _queue.IsEmpty || session.Mailbox?.IsEmpty != false;
+            while (mayAdd && HasRequests && MayBegin(_requests.Peek(), out CommandRow? row))
+            {
+                _queue.Add(await BeginAsync(_requests.Dequeue(), row));
+            }
+
+            await _queue.ExecuteAsync();
+            while (_queue.TryTakeFinished(out QueuedCommand? command))
+            {
+                Finish(command);
+            }
+
+            TakePushes(CommandQueue.MaxBytes);
+            if (
+                !HasCommands
+                || session.HasFailed != hadFailed
+                || session.Peer.Gone.IsCancellationRequested
+                || !HasRoomForReplies()
+            )
+            {
+                break;
+            }
+        }
+
+        if (_requests.Count == 0 && _requests.Capacity > 2 * CommandQueue.MaxCommandsAtOnce)
+        {
+            _requests.TrimExcess();
+        }
+    }
+
+    private bool MayBegin(in RespRequest request, out CommandRow? row)
+    {
+        row = request.Error is null ? SessionCommands.Table.Find(request.Arguments) : request.Skipped;
+        if (_queue.IsEmpty)
+        {
+            return true;
+        }
+
+        return _queue.WantsMore
+            && _settingsAfterExec is null
+            && !IsBarrier(row, request.Arguments)
+            && session.Client.TryHold(furtherBytes: 0);
+    }
+
+    private bool IsBarrier(CommandRow? row, byte[][] arguments)
+    {
+        if (JoinsMulti(row))
+        {
+            return false;
+        }
+
+        return row.Has(SessionFlags.Barrier)
+            || (
+                row is CommandInfo { BlocksWith: { } blocks }
+                && row.Takes(arguments.Length)
+                && blocks(arguments) is not null
+            );
+    }
+
+    private bool JoinsMulti(CommandRow? row) => session.Multi is not null && !row.Has(SessionFlags.ControlsMulti);
+
+    // Returns the command for the queue. It is finished unless it needs the engine.
+    private async ValueTask<QueuedCommand> BeginAsync(RespRequest request, CommandRow? row)
+    {
+        // The confirmations of subscriptions are pushes, which CLIENT REPLY does not suppress.
+        bool isSilent =
+            session.ReplyMode != ReplyMode.On && !row.Has(SessionFlags.Setup | SessionFlags.WhileSubscribed);
+        var command = new QueuedCommand(request, row) { IsSilent = isSilent };
+        session.ReplyMode = session.ReplyMode == ReplyMode.Skip ? ReplyMode.On : session.ReplyMode;
+        session.LastCommand = row;
+        bool isChecked = false;
+        try
+        {
+            Call.RequireNoError(request.Error);
+            Check(command);
+            isChecked = true;
+            if (JoinsMulti(row))
+            {
+                TransactionCommands.Queue(session, command);
+                command = new QueuedCommand(request, row: null) { Result = Queued, IsSilent = isSilent };
+            }
+            else if (IsBarrier(row, command.Arguments))
+            {
+                await RunBarrierAsync(command);
+            }
+            else if (ReferenceEquals(row, SessionCommands.Exec))
+            {
+                await ExecAsync(command);
+            }
+            else if (command.Data is null)
+            {
+                command.Result = await RunHandlerAsync(command);
+            }
+        }
+        catch (CommandException error)
+        {
+            command.Failure = new Failure(error.Message);
+            if (!isChecked)
+            {
+                OnRefused(command, request);
+            }
+        }
+
+        if (row?.Name is "client|reply" or "reset")
+        {
+            command.IsSilent = session.ReplyMode != ReplyMode.On;
+        }
+
+        // A handler's reply waits in the queue only behind other commands.
+        int waitingReplyBytes = _queue.IsEmpty ? 0 : command.Result?.Reply!.Length ?? 0;
+        command.SizeBytes = Math.Max(command.SizeBytes, command.Data?.SizeBytes ?? 0) + waitingReplyBytes;
+        session.WaitingBytes += command.SizeBytes - request.HeldBytes;
+        TrackReads(command);
+        return command;
+    }
+
+    // Throws if the client may not send a command now. Sets its keys, and its command for the engine.
+    private void Check(QueuedCommand command)
+    {
+        byte[][] arguments = command.Arguments;
+        if (command.Row is not { } row)
+        {
+            bool isKnown = SessionCommands.Table.Find(arguments[0]) is not null;
+            throw new CommandException(
+                isKnown ? Errors.UnknownSubcommand(arguments) : Errors.UnknownCommand(arguments)
+            );
+        }
+
+        if (!row.Takes(arguments.Length))
+        {
+            throw new CommandException(Errors.Arity(row.Name));
+        }
+
+        Rights rights = session.User.Rights;
+        Call.Require(rights > Rights.None || row.Has(SessionFlags.NoAuth), "NOAUTH Authentication required.");
+        Call.Require(
+            rights == Rights.Admin || !row.Has(SessionFlags.Admin),
+            "NOPERM this command needs a token with the role admin"
+        );
+        if (rights < Rights.Write && row.MayWrite)
+        {
+            throw new CommandException($"NOPERM this token has no permissions to run the '{row.Name}' command");
+        }
+
+        if (session.IsResp2Subscriber && !row.Has(SessionFlags.WhileSubscribed))
+        {
+            throw new CommandException(
+                $"ERR Can't execute '{row.Name}': "
+                    + "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+            );
+        }
+
+        int database = session.Multi?.Database ?? session.Settings.Database;
+        if (row is CommandInfo info)
+        {
+            CheckData(command, info, database);
+        }
+        else if (row.Name == "flushdb" && database > 0)
+        {
+            command.Keys = [Databases.PrefixOf(database)]; // for the audit log
+        }
+
+        if (JoinsMulti(row))
+        {
+            TransactionCommands.CheckPart(session, command);
+        }
+
+        session.FirstCommand ??= row.Has(SessionFlags.NoAuth) ? null : row;
+    }
+
+    private void CheckData(QueuedCommand command, CommandInfo info, int database)
+    {
+        string prefix = session.User.Prefix;
+        if (info.Has(CommandFlags.Publish))
+        {
+            Call.RequireNoError(Channels.CheckMessage(prefix, command.Arguments));
+        }
+
+        // A transaction counts the keys of all its commands, and the watched keys.
+        int keyCount = info.Keys.CountIn(command.Arguments);
+        if (session.Multi is not null || info.Has(SessionFlags.ControlsMulti))
+        {
+            keyCount += session.Watched.Count + (session.Multi?.KeyCount ?? 0);
+        }
+
+        if (keyCount > Command.MaxKeys)
+        {
+            throw new CommandException($"ERR a command or a transaction may have at most {Command.MaxKeys} keys");
+        }
+
+        string? error = info.FindKeys(command.Arguments, database, prefix, out string[] keys);
+        command.Keys = keys;
+        Call.RequireNoError(error);
+        KeyScope? scope = info.Has(CommandFlags.Scans) ? new(database, prefix) : null;
+        command.Data = info.ToCommand(command.Arguments, keys, session.Replies.Protocol, scope);
+    }
+
+    private void OnRefused(QueuedCommand command, in RespRequest request)
+    {
+        if (session.Multi is not null && ReferenceEquals(command.Row, SessionCommands.Exec))
+        {
+            command.Failure = new Failure($"EXECABORT Transaction discarded because of: {command.Failure!.Text}");
+            session.EndMulti();
+        }
+
+        session.Multi?.Abort();
+
+        // A web page can make a browser send an HTTP request whose body has commands. Those commands must not run.
+        bool looksLikeHttp = request.Arguments is [byte[] name, ..] && Call.Option(name) is "POST" or "HOST:";
+        session.IsClosing |= request.ClosesIfRefused || looksLikeHttp;
+    }
+
+    private async ValueTask RunBarrierAsync(QueuedCommand command)
+    {
+        command.IsForwarded = true;
+        try
+        {
+            bool runsAlways = command.Row.Has(SessionFlags.Setup) || command.Row.Has(SessionFlags.NoAuth);
+            Call.Require(runsAlways || !session.HasFailed, Failure.EarlierFailed.Text);
+            command.Result = command.Row switch
+            {
+                SessionCommand => await RunHandlerAsync(command),
+                CommandInfo { BlocksWith: { } blocks } => await new BlockingCommand(
+                    session,
+                    blocks(command.Arguments)!.Value
+                ).ExecuteAsync(command.Data!, command.IsSilent),
+                { Name: "watch" } => await TransactionCommands.WatchAsync(session, command.Data!),
+                _ => (await session.Pipelines.SendAloneAsync(command.Data!)).Results[0],
+            };
+        }
+        catch (CommandException error)
+        {
+            command.Failure = new Failure(error.Message);
+            session.HasFailed |= command.Failure.IsOfCluster;
+            session.HasWatchFailed |= command.Row!.Name == "watch" && session.Multi is null;
+        }
+
+        await session.Backend.YieldAsync();
+    }
+
+    private async ValueTask<CommandResult> RunHandlerAsync(QueuedCommand command)
+    {
+        _reply.Clear();
+        _reply.Protocol = session.Replies.Protocol;
+        await ((SessionCommand)command.Row!).Handle(session, command.Arguments, _reply);
+        return new CommandResult(CommandStatus.Ok, _reply.Take());
+    }
+
+    // Runs the handlers of the transaction, and makes it one command for the engine. Their changes of the session wait
+    // until that command has run.
+    private async ValueTask ExecAsync(QueuedCommand exec)
+    {
+        Multi multi = session.Multi ?? throw new CommandException("ERR EXEC without MULTI");
+        SessionSettings before = session.Settings;
+        try
+        {
+            Call.Require(multi.Parts is not null, "EXECABORT Transaction discarded because of previous errors.");
+            if (session.HasWatchFailed)
+            {
+                exec.Result = await RunHandlerAsync(exec);
+                return;
+            }
+
+            var parts = new List<Command>(multi.Parts.Count);
+            long replyBytes = 0;
+            foreach (QueuedCommand part in multi.Parts)
+            {
+                parts.Add(part.Data ?? await RunPartAsync(part));
+                replyBytes += part.Data is null ? parts[^1].SizeBytes : 0;
+                Call.Require(replyBytes <= Command.MaxBytes, "EXECABORT the replies of this transaction exceed 4 MiB");
+                Call.Require(session.Client.TryHold((int)replyBytes), Failure.NoMemory.Text);
+            }
+
+            exec.Data = TransactionCommands.ToCommand(session, [.. parts]);
+            exec.Keys = [.. multi.Parts.SelectMany(static part => part.Keys)];
+            _settingsAfterExec = session.Settings == before ? null : session.Settings;
+        }
+        finally
+        {
+            session.Settings = before;
+            session.EndMulti();
+        }
+    }
+
+    private async ValueTask<Command> RunPartAsync(QueuedCommand part)
+    {
+        await session.Backend.YieldAsync(); // a transaction can have thousands of handlers
+        try
+        {
+            return new ImmediateReply((await RunHandlerAsync(part)).Reply!);
+        }
+        catch (CommandException error)
+        {
+            return new ImmediateReply(RespWriter.ErrorOf(error.Message));
+        }
+    }
+
+    // Writes the reply of a command that has left the queue, and reports the command.
+    private void Finish(QueuedCommand command)
+    {
+        session.WaitingBytes -= command.SizeBytes;
+        if (_queue.IsEmpty && _settingsAfterExec is { } settings)
+        {
+            session.Settings = command.Result?.Status == CommandStatus.Ok ? settings : session.Settings;
+            _settingsAfterExec = null;
+        }
+
+        if (command.Result?.OtherKeys is { } otherKeys)
+        {
+            command.Keys = [.. command.Keys, .. otherKeys];
+        }
+
+        // After an unknown outcome, the keys may have changed too.
+        if (command.Data is { IsQuery: false })
+        {
+            session.Backend.Tracker.OnWritten(command.Keys);
+        }
+
+        TrackReads(command); // again, because an earlier write of its group may just have invalidated them
+        if (command.Result is { } result && !command.IsSilent)
+        {
+            command.Failure = TryWriteReply(command, result);
+        }
+
+        if (command.Failure is { } failure)
+        {
+            WriteFailure(command, failure);
+        }
+        else if (Errors.TextOf(command.Result!.Value) is { } error)
+        {
+            command.Failure = command.Data!.Work == CommandWork.Script ? ScriptFailure : new Failure(error);
+        }
+
+        if (command.Row is not null)
+        {
+            session.Client.Report(command);
+        }
+    }
+
+    // Returns the failure that takes the place of the reply, or null.
+    private Failure? TryWriteReply(QueuedCommand command, in CommandResult result)
+    {
+        if (
+            result.Reply?.Length > ShortReplyBytes
+            && !session.Client.TryHold(result.Reply.Length, isWriteDone: command.MayWrite)
+        )
+        {
+            return Failure.NoMemory;
+        }
+
+        if (command.HasBareValue)
+        {
+            session.Replies.BulkOrNull(result.Reply);
+            return null;
+        }
+
+        session.Replies.Raw(result.Reply);
+        return result.Reply is null ? new Failure(Errors.ReplyLost) : null;
+    }
+
+    private void WriteFailure(QueuedCommand command, Failure failure)
+    {
+        if (failure.IsOfCluster)
+        {
+            session.Group.LastFailure.Record(session.Backend.Cluster.Time);
+        }
+
+        // A client library repeats its setup commands only when it connects again.
+        bool isSetup = command.Row.Has(SessionFlags.Setup);
+        command.ClosesConnection = isSetup && (failure.IsOfCluster || failure.Code == "OOM");
+        session.IsClosing |= command.ClosesConnection || (isSetup && failure.Text == Failure.MaxClients);
+        if (!command.IsSilent && !command.ClosesConnection)
+        {
+            session.Replies.Error(failure.Text);
+        }
+    }
+
+    // With CLIENT TRACKING, registers the keys that a command or a transaction may read.
+    private void TrackReads(QueuedCommand command)
+    {
+        if (session.Tracking is { } tracking && command.Data is { } data)
+        {
+            IEnumerable<Command> reads = (data.Parts ?? [data]).Where(static part =>
+                part.IsQuery || part.Work == CommandWork.Script
+            );
+            session.Backend.Tracker.Track(tracking, reads.SelectMany(static part => part.AllKeys));
+        }
+    }
+}

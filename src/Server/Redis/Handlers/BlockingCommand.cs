@@ -1,0 +1,166 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Entries;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.Sessions;
+
+namespace Diststore.Server.Redis.Handlers;
+
+/// <summary>
+/// Executes one blocking command. The session sends the command, which never waits at the primary. If that
+/// <em>attempt</em> finds nothing, the session waits for a change of a key, and tries again. An attempt under way is
+/// never abandoned, because it may take an element. Not thread-safe.
+/// </summary>
+/// <param name="session">The client.</param>
+/// <param name="spec">Says how the command waits.</param>
+internal sealed class BlockingCommand(Session session, BlockSpec spec)
+{
+    // Timers use a coarse clock, and can fire this much too early.
+    private static readonly TimeSpan TimerTolerance = TimeSpan.FromMilliseconds(4);
+
+    // A rival's turn can last long, if its key changes all the time or there is no primary.
+    private static readonly TimeSpan MaxWaitForRival = TimeSpan.FromMilliseconds(250);
+
+    private bool _isConnected = true;
+    private CommandResult? _result; // null until an attempt has found something
+    private Failure? _failure; // of the last attempt, or of the wait
+    private string? _popId; // of the attempt that has, or may have, left an unacked pop
+
+    private Backend Backend => session.Backend;
+
+    private TimeProvider Time => Backend.Cluster.Time;
+
+    // The outcome is known if nothing was done. With an unacked pop, an unknown outcome can be undone.
+    private bool MayTryAgain => _result is null && (_failure is null or { IsNothingDone: true } || _popId is not null);
+
+    /// <summary>Returns the result, or throws <see cref="CommandException"/>.</summary>
+    public async Task<CommandResult> ExecuteAsync(ClientCommand command, bool isSilent)
+    {
+        // Unlike other commands, this one can keep its memory for any time.
+        int waiterBytes = command.Keys.Sum(static key => Entry.SizeOfKey(key) + Waiters.KeyBytes);
+        Call.Require(session.Client.TryHold(waiterBytes), Failure.NoMemory.Text);
+        session.WaitingBytes += waiterBytes;
+        await TryUntilEndAsync(command);
+        session.WaitingBytes -= waiterBytes;
+        if (_popId is not null)
+        {
+            // A client that wants no reply has asked to discard the elements.
+            Task<bool> isTakenOver =
+                _result is null || isSilent
+                    ? Task.FromResult(_result is not null)
+                    : session.Client.ConfirmRepliesAsync();
+            session.LastPop = Backend.Pops.AckOrRequeueAsync(_popId, isTakenOver);
+        }
+
+        if (_result is { } result)
+        {
+            return result;
+        }
+
+        // The client has gone, or the time is up while the outcome of a pop is unknown. Client libraries connect again
+        // and repeat a command without a reply. An error would reach the program, and stop some workers.
+        if (!_isConnected || _popId is not null)
+        {
+            session.IsClosing = true;
+            return new CommandResult(CommandStatus.Ok, Reply: []);
+        }
+
+        Call.RequireNoError(_failure?.Text);
+        var timeout = new RespWriter(command.Protocol);
+        timeout.NullArray();
+        return new CommandResult(CommandStatus.Ok, timeout.Take());
+    }
+
+    private async Task TryUntilEndAsync(ClientCommand command)
+    {
+        string[] keys = spec.IsMove ? command.Keys[..1] : [.. command.Keys.Distinct()];
+        var waiter = new Waiter(session.Id, keys, spec.Line);
+        TimeSpan timeout = spec.Timeout == TimeSpan.Zero ? Timeout.InfiniteTimeSpan : spec.Timeout + TimerTolerance;
+        using ITimer timer = Time.CreateTimer(
+            _ => waiter.End(failure: null),
+            state: null,
+            timeout,
+            Timeout.InfiniteTimeSpan
+        );
+        Task earlierTurn = Backend.Waiters.AddAsync(waiter);
+        try
+        {
+            await earlierTurn.WaitAsync(MaxWaitForRival, Time).IgnoreFailure();
+            do
+            {
+                waiter.BeginAttempt();
+                if (_popId is null || await TryUndoAsync(_popId))
+                {
+                    command = await AttemptAsync(command, waiter);
+                }
+            } while (MayTryAgain && await WaitAsync(waiter));
+        }
+        finally
+        {
+            Backend.Waiters.Remove(waiter, hasFoundNothing: _result is null && _failure is null);
+        }
+    }
+
+    // Returns the command for the next attempt.
+    private async Task<ClientCommand> AttemptAsync(ClientCommand command, Waiter waiter)
+    {
+        string id = Backend.Pops.NewId(session.Settings.Database);
+        PipelineOutcome outcome = await session.Pipelines.SendAsync([command with { AttemptId = id }]);
+        _failure = outcome.Failure;
+        if (outcome.Result is null)
+        {
+            _popId = spec.HasReceipt && _failure!.IsUnknown ? id : null;
+            return command;
+        }
+
+        // The record of a repeated request omits a reply only if the command has taken nothing.
+        CommandResult result = outcome.Result.Results[0];
+        if (result.Reply is not { } reply)
+        {
+            waiter.Wake();
+            return command;
+        }
+
+        if (result.Status == CommandStatus.WouldBlock)
+        {
+            byte[][] arguments = NothingFound.Read(reply);
+            return command with { Arguments = arguments is [] ? command.Arguments : arguments, HasWaited = true };
+        }
+
+        _result = result;
+        _popId = spec.HasReceipt && result.Status == CommandStatus.Ok ? id : null;
+        return command;
+    }
+
+    // Puts back what an attempt with an unknown outcome may have taken. ClientPipelines first makes sure that the
+    // attempt cannot take effect later.
+    private async Task<bool> TryUndoAsync(string id)
+    {
+        PipelineOutcome outcome = await session.Pipelines.SendAsync([UnackedPops.RequeueNow(id)]);
+        if (outcome.Result is not null)
+        {
+            _popId = null;
+        }
+
+        return _popId is null;
+    }
+
+    // Returns true if another attempt is due.
+    private async Task<bool> WaitAsync(Waiter waiter)
+    {
+        if (!session.Client.TryBecomeSubscriber())
+        {
+            _failure ??= new Failure(Failure.MaxClients);
+            return false;
+        }
+
+        Backend.Waiters.Block(waiter);
+        Backend.Tracker.PollForWaiters();
+        Task wakeUp = _failure is null ? waiter.WakeUp : Task.Delay(ClusterCalls.RetryPause, Time);
+        _isConnected = await session.Client.WaitAsync(wakeUp) && !session.Peer.Gone.IsCancellationRequested;
+        session.ReceivedAt = Time.GetTimestamp(); // the wait is no latency
+        _failure ??= waiter.Failure;
+        return _isConnected && !waiter.HasEnded;
+    }
+}

@@ -1,0 +1,129 @@
+using System.Text;
+using Diststore.Core.Model.Entries;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.PubSub;
+using Diststore.Server.Redis.Sessions;
+using static Diststore.Server.Redis.Sessions.SessionFlags;
+
+namespace Diststore.Server.Redis.Handlers;
+
+/// <summary>The commands that change or describe one kind of subscriptions.</summary>
+/// <param name="letter">The letter in front of their names.</param>
+/// <param name="kind">The kind.</param>
+internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
+{
+    private const SessionFlags Changes = Setup | WhileSubscribed | NoMulti;
+    private const SessionFlags Describes = SessionFlags.Barrier | NoMulti;
+    private const int MaxCountedChannels = 64;
+
+    private static readonly PubSubCommands Plain = new("", SubscriptionKind.Channel);
+    private static readonly PubSubCommands Patterns = new("p", SubscriptionKind.Pattern);
+    private static readonly PubSubCommands Sharded = new("s", SubscriptionKind.ShardChannel);
+
+    public static readonly SessionCommand[] Rows =
+    [
+        new("subscribe", -2, Changes, Plain.SubscribeAsync),
+        new("psubscribe", -2, Changes, Patterns.SubscribeAsync),
+        new("ssubscribe", -2, Changes, Sharded.SubscribeAsync),
+        new("unsubscribe", -1, Plain.Unsubscribe, Changes),
+        new("punsubscribe", -1, Patterns.Unsubscribe, Changes),
+        new("sunsubscribe", -1, Sharded.Unsubscribe, Changes),
+        new("pubsub|numsub", -2, Describes, Plain.CountAsync),
+        new("pubsub|shardnumsub", -2, Describes, Sharded.CountAsync),
+        new("pubsub|channels", -2, Describes, Plain.ListAsync),
+        new("pubsub|shardchannels", -2, Describes, Sharded.ListAsync),
+        new("pubsub|numpat", 2, static (session, _, reply) =>
+            reply.Integer(session.Backend.Messages.SubscribedNames(SubscriptionKind.Pattern).Length)
+        ),
+    ];
+
+    private static string[] NamesIn(byte[][] arguments) => [.. arguments.Skip(1).Select(Encoding.Latin1.GetString)];
+
+    private async ValueTask SubscribeAsync(Session session, byte[][] arguments, RespWriter reply)
+    {
+        Check(session, arguments[1..], Command.MaxKeys);
+        Call.Require(session.Client.TryBecomeSubscriber(), Failure.MaxClients);
+        Failure? failure = await session.Backend.Messages.SubscribeAsync(
+            session.OpenMailbox(),
+            NamesIn(arguments),
+            kind,
+            confirm: (name, count) => Confirm(reply, "subscribe", name, count)
+        );
+        Call.RequireNoError(failure?.Text);
+        session.IsSubscribed = true;
+    }
+
+    private void Unsubscribe(Session session, byte[][] arguments, RespWriter reply)
+    {
+        Mailbox mailbox = session.OpenMailbox();
+        MessageRouter messages = session.Backend.Messages;
+        List<Unsubscribed> removed = messages.Unsubscribe(mailbox, NamesIn(arguments), kind);
+        session.IsSubscribed = Enum.GetValues<SubscriptionKind>().Any(other => messages.CountNames(mailbox, other) > 0);
+
+        // The waiting messages go first. After the last confirmation, a RESP2 client would mistake them for replies.
+        if (!mailbox.TryMoveTo(session.Replies, maxBytes: int.MaxValue, bytes => session.Client.TryHold(bytes)))
+        {
+            mailbox.Close();
+        }
+
+        removed.ForEach(subscription => Confirm(reply, "unsubscribe", subscription.Name, subscription.Remaining));
+    }
+
+    private async ValueTask CountAsync(Session session, byte[][] arguments, RespWriter reply)
+    {
+        byte[][] channels = arguments[2..];
+        Check(session, channels, MaxCountedChannels);
+        PublishOutcome outcome = await session.Backend.Publisher.CountSubscribersAsync(
+            channels,
+            isSharded: this == Sharded
+        );
+        Call.RequireNoError(outcome.Failure?.Text);
+        reply.Array(2 * channels.Length);
+        foreach ((byte[] channel, int count) in channels.Zip(outcome.Receivers!))
+        {
+            reply.Bulk(channel);
+            reply.Integer(count);
+        }
+    }
+
+    private async ValueTask ListAsync(Session session, byte[][] arguments, RespWriter reply)
+    {
+        Call.Require(arguments.Length <= 3, Errors.UnknownSubcommand(arguments));
+        byte[] pattern = arguments.ElementAtOrDefault(2) ?? "*"u8.ToArray();
+        Call.RequireNoError(Glob.Check(pattern));
+
+        // Matching can be slow, so other connections run between the chunks.
+        List<byte[]> channels = [];
+        foreach (string[] names in session.Backend.Messages.SubscribedNames(kind).Chunk(CommandQueue.MaxCommandsAtOnce))
+        {
+            await session.Backend.YieldAsync();
+            channels.AddRange(names.Select(Encoding.Latin1.GetBytes).Where(IsListed));
+        }
+
+        reply.Array(channels.Count);
+        channels.ForEach(channel => reply.Bulk(channel));
+
+        bool IsListed(byte[] channel) =>
+            Channels.CheckChannel(session.User.Prefix, channel, isPattern: false) is null
+            && Glob.Matches(pattern, channel);
+    }
+
+    private void Check(Session session, byte[][] names, int maxCount)
+    {
+        Call.Require(names.Length <= maxCount, $"ERR a command may have at most {maxCount} channels");
+        Array.ForEach(names, name =>
+            Call.RequireNoError(Channels.CheckChannel(session.User.Prefix, name, isPattern: this == Patterns))
+        );
+    }
+
+    // Confirms that one subscription has begun or ended, by a push of three elements.
+    private void Confirm(RespWriter reply, string command, string? name, int subscriptions)
+    {
+        reply.Push(head: "3\r\n"u8, tail: []);
+        reply.Bulk(letter + command);
+        reply.Latin1BulkOrNull(name);
+        reply.Integer(subscriptions);
+    }
+}

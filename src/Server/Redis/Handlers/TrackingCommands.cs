@@ -1,0 +1,122 @@
+using System.Text;
+using Diststore.Core.Model.Entries;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.PubSub;
+using Diststore.Server.Redis.Sessions;
+using static Diststore.Server.Redis.Sessions.SessionFlags;
+
+namespace Diststore.Server.Redis.Handlers;
+
+/// <summary>CLIENT TRACKING and its relatives.</summary>
+internal static class TrackingCommands
+{
+    private const int MaxPrefixes = 64;
+
+    public static readonly SessionCommand[] Rows =
+    [
+        new("client|tracking", -3, Setup | NoMulti, TrackAsync),
+        new("client|caching", 3, SetCaching),
+        new("client|getredir", 2, static (session, _, reply) =>
+            reply.Integer(session.Tracking?.RedirectSessionId ?? -1)
+        ),
+    ];
+
+    // In Redis, it selects whether the next read is tracked. Here all reads are, so the client gets more invalidations.
+    private static void SetCaching(Session session, byte[][] arguments, RespWriter reply)
+    {
+        Call.Require(
+            session.Tracking is not null,
+            "ERR CLIENT CACHING can be called only when the client is in tracking mode"
+        );
+        reply.Ok();
+    }
+
+    // CLIENT TRACKING ON|OFF [options]
+    private static async ValueTask TrackAsync(Session session, byte[][] arguments, RespWriter reply)
+    {
+        TrackingOptions options = ReadOptions(arguments);
+        string mode = Call.Option(arguments[2]);
+        Call.RequireSyntax(mode is "ON" or "OFF");
+        if (mode == "OFF")
+        {
+            session.StopTracking();
+            reply.Ok();
+            return;
+        }
+
+        Check(session, options);
+        Call.Require(session.Client.TryBecomeSubscriber(), Failure.MaxClients);
+
+        // BCAST without a prefix tracks all keys.
+        string[] prefixes = options is { IsBroadcast: true, Prefixes: [] } ? [""] : [.. options.Prefixes];
+        Tracking tracking = session.Tracking ?? new Tracking(session.OpenMailbox(), options.IsBroadcast);
+        Failure? failure = await session.Backend.Tracker.AddAsync(tracking, prefixes, (int)options.Redirect);
+        Call.RequireNoError(failure?.Text);
+        session.Tracking = tracking;
+        reply.Ok();
+    }
+
+    private static TrackingOptions ReadOptions(byte[][] arguments)
+    {
+        long redirect = 0;
+        bool isBroadcast = false;
+        List<string> prefixes = [];
+        // The options begin after the three arguments CLIENT, TRACKING, and ON or OFF.
+        for (int i = 3; i < arguments.Length; i++)
+        {
+            bool hasValue = i + 1 < arguments.Length;
+            switch (Call.Option(arguments[i]))
+            {
+                case "REDIRECT" when hasValue && Numbers.TryParse(arguments[i + 1], out redirect):
+                    i++;
+                    break;
+                case "PREFIX" when hasValue:
+                    i++;
+                    prefixes.Add(Encoding.Latin1.GetString(arguments[i]));
+                    break;
+                case "BCAST":
+                    isBroadcast = true;
+                    break;
+                case "OPTIN" or "OPTOUT" or "NOLOOP": // accepted and ignored
+                    break;
+                default:
+                    throw new CommandException(Errors.Syntax);
+            }
+        }
+
+        return new TrackingOptions(redirect, isBroadcast, prefixes);
+    }
+
+    private static void Check(Session session, TrackingOptions options)
+    {
+        List<string> prefixes = options.Prefixes;
+        Call.Require(prefixes is [] || options.IsBroadcast, "ERR PREFIX option requires BCAST mode to be enabled");
+        Call.Require(
+            prefixes.Count <= MaxPrefixes && prefixes.TrueForAll(static prefix => prefix.Length <= KeyRules.MaxBytes),
+            $"ERR at most {MaxPrefixes} prefixes of at most {KeyRules.MaxBytes} bytes are allowed"
+        );
+        Call.Require(
+            options.Redirect != 0 || session.Replies.Protocol == 3,
+            "ERR CLIENT TRACKING needs HELLO 3, or the option REDIRECT"
+        );
+
+        // Both tokens must have the same prefix. Otherwise the target would see keys that its token does not allow.
+        Mailbox? target = session.Backend.Messages.FindSubscriber(
+            KeyTracker.Channel,
+            int.CreateSaturating(options.Redirect)
+        );
+        Call.Require(
+            options.Redirect == 0 || target?.AllowedPrefix == session.User.Prefix,
+            "ERR The client ID you want redirect to does not exist in this process, "
+                + $"or has not subscribed to {KeyTracker.Channel}"
+        );
+        Call.Require(
+            session.Tracking is null || session.Tracking.IsBroadcast == options.IsBroadcast,
+            "ERR You can't switch BCAST mode on/off before disabling tracking for this client"
+        );
+    }
+
+    private sealed record TrackingOptions(long Redirect, bool IsBroadcast, List<string> Prefixes);
+}

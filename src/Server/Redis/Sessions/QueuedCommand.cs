@@ -1,0 +1,51 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Redis.Commands;
+using Diststore.Server.Redis.Cluster;
+
+namespace Diststore.Server.Redis.Sessions;
+
+/// <summary>A command from its check to its reply.</summary>
+/// <param name="request">The command as it has arrived.</param>
+/// <param name="row">Its row; null if it is unknown.</param>
+internal sealed class QueuedCommand(RespRequest request, CommandRow? row)
+{
+    public byte[][] Arguments => request.Arguments;
+
+    public CommandRow? Row => row;
+
+    /// <summary>The command for the engine; null unless it is a data command or EXEC.</summary>
+    public ClientCommand? Data { get; set; }
+
+    /// <summary>The stored keys that it names, and those that its script has changed.</summary>
+    public string[] Keys { get; set; } = [];
+
+    /// <summary>The approximate memory, in bytes.</summary>
+    public int SizeBytes { get; set; } = request.HeldBytes;
+
+    /// <summary>True if the client wants no reply, after CLIENT REPLY.</summary>
+    public bool IsSilent { get; set; }
+
+    /// <summary>True if a read must return the newest value.</summary>
+    public bool IsStrong { get; set; }
+
+    /// <summary>The result, if the command was executed.</summary>
+    public CommandResult? Result { get; set; }
+
+    /// <summary>
+    /// True if the reply of the result is the bare value of a GET, or null for none. That saves a copy.
+    /// </summary>
+    public bool HasBareValue { get; set; }
+
+    /// <summary>The failure, or null.</summary>
+    public Failure? Failure { get; set; }
+
+    /// <summary>True if the failure closes the connection without a reply.</summary>
+    public bool ClosesConnection { get; set; }
+
+    /// <summary>True if another process may have been called.</summary>
+    public bool IsForwarded { get; set; }
+
+    public bool IsFinished => Result is not null || Failure is not null;
+
+    public bool MayWrite => Data is null ? row?.MayWrite == true : !Data.IsQuery;
+}

@@ -1,0 +1,119 @@
+using System.Collections.Concurrent;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Tests.Common;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Diststore.Server.Tests.Redis;
+
+/// <summary>The work of a sender after the primary's answer. The clocks move only if a test moves them.</summary>
+public sealed class PipelineSenderTests : IAsyncLifetime
+{
+    private const int MaxRecordBytes = 100_000;
+    private const string Publish = "EVAL return(redis.call('publish','channel','text')) 0";
+
+    private readonly TestTime _time = new();
+    private readonly TestTime _nodeTime = new() { HasSystemTimers = true };
+    private readonly ConcurrentQueue<CommandRequest> _writes = new();
+    private readonly ConcurrentQueue<Task<MessageReply>> _drains = new();
+    private Task<WriteResult>? _nextResult;
+    private TestServer _server = null!;
+    private PipelineSender _sender = null!;
+
+    public async Task InitializeAsync()
+    {
+        _server = await TestServer.StartAsync(
+            settings: static usual => usual with { ShortIdempotencyMaxBytes = MaxRecordBytes },
+            nodeTime: _nodeTime
+        );
+        var store = new SlowStore(_server.Node)
+        {
+            OnWrite = request =>
+            {
+                _writes.Enqueue(request);
+                return Interlocked.Exchange(ref _nextResult, null) ?? _server.Node.WriteAsync(request).AsTask();
+            },
+            OnExchange = request =>
+            {
+                Task<MessageReply> reply = ExchangeAsync(request);
+                _drains.Enqueue(reply);
+                return reply;
+            },
+        };
+        var cluster = new ClusterCalls(store, _time, NullLogger.Instance, CancellationToken.None);
+        _sender = new PipelineSender(cluster, Random.Shared, Command.MaxBytes);
+        await SendAsync("SET first 1");
+    }
+
+    public async Task DisposeAsync() => await _server.DisposeAsync();
+
+    [Fact]
+    public async Task A_long_reply_leaves_the_full_records_and_a_late_duplicate_pops_nothing()
+    {
+        await SendAsync($"RPUSH jobs short {new string('x', MaxRecordBytes)} last");
+        await SendAsync("LPOP jobs");
+        await SendAsync("LPOP jobs");
+        CommandRequest pop = _writes.Last();
+        long records = _server.Stored.State.ShortIdempotency.Count;
+        Assert.True(_server.Stored.State.ShortIdempotencySize > MaxRecordBytes);
+
+        await Eventually.TrueAsync(() =>
+        {
+            _time.FireAll(TimeSpan.FromMilliseconds(100)); // the time for which confirmations are collected
+            return _server.Stored.State.ShortIdempotencyBytes < 1000;
+        });
+
+        Assert.Equal([pop.IdempotencyToken!.Key], _writes.SelectMany(static write => write.Confirmed ?? []));
+        Assert.Equal(records, _server.Stored.State.ShortIdempotency.Count);
+        Assert.True((await _server.Node.WriteAsync(pop)).IsReplay);
+        Assert.Equal("$4 last", await SendAsync("LPOP jobs"));
+    }
+
+    [Fact]
+    public async Task Only_the_client_that_has_published_waits_until_the_subscribers_have_the_message()
+    {
+        Guid link = (await ExchangeAsync(new MessageRequest(MessageRequestKind.Join))).Link;
+        var earlier = new TaskCompletionSource<WriteResult>();
+        _nextResult = earlier.Task;
+        _ = SendAsync("SET earlier 1");
+        await Eventually.TrueAsync(() => _nextResult is null);
+        Task<string> publisher = SendAsync(Publish);
+        Task<string> other = SendAsync("SET other 1");
+        earlier.SetResult(await _server.Node.WriteAsync(_writes.Last()));
+
+        Assert.Equal("+OK", await other);
+        Assert.Equal(2, _writes.Last().Pipelines.Length);
+        await Eventually.TrueAsync(() => !_drains.IsEmpty || publisher.IsCompleted);
+        Assert.Equal("+OK", await SendAsync("SET later 1"));
+        var poll = new MessageRequest(MessageRequestKind.Poll, link);
+        Assert.Single((await ExchangeAsync(poll)).Messages!);
+        Assert.False(publisher.IsCompleted || _drains.Single().IsCompleted);
+
+        _ = ExchangeAsync(poll with { Number = 1 });
+        Assert.Equal(":0", await publisher);
+    }
+
+    [Fact]
+    public async Task Without_subscribers_a_script_that_publishes_needs_no_further_call()
+    {
+        Assert.Equal(":0", await SendAsync(Publish));
+        Assert.Empty(_drains);
+    }
+
+    [Fact]
+    public async Task A_command_that_is_too_large_for_the_nodes_is_not_repeated()
+    {
+        _nextResult = Task.FromResult(new WriteResult(WriteOutcome.TooLarge, Version: default, Node: "", "too large"));
+        Assert.Equal("ERR too large", await SendAsync("SET key 1"));
+    }
+
+    private Task<MessageReply> ExchangeAsync(MessageRequest request) => _server.Node.ExchangeAsync(request).AsTask();
+
+    private async Task<string> SendAsync(string command)
+    {
+        PipelineOutcome outcome = await _sender.WriteAsync([TestCommands.Parse(command)]).WaitAsync(Eventually.Timeout);
+        return outcome.Failure?.Text ?? outcome.Result!.Results[0].Text();
+    }
+}
